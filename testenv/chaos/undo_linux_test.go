@@ -21,6 +21,9 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
+// longWait lets jobs outlast the search that precedes a removal.
+const longWait = 20 * time.Second
+
 var (
 	plainTask  = holdfast.NewTask[string, string]("SHOP", "plain")
 	fillerTask = holdfast.NewTask[string, string]("SHOP", "filler")
@@ -102,7 +105,7 @@ func (s *shop) work(ctx context.Context) error {
 			if _, err := holdfast.Map(ctx, job, "parts", plainTask, []string{name + " left", name + " right"}); err != nil {
 				return "", err
 			}
-			if err := holdfast.Sleep(ctx, job, "sleep", time.Second); err != nil {
+			if err := holdfast.Sleep(ctx, job, "sleep", longWait); err != nil {
 				return "", err
 			}
 			return holdfast.Step(ctx, job, "ship", func() (string, error) { return record(name + " ship") })
@@ -129,7 +132,7 @@ func (s *shop) produce(stop <-chan struct{}) (err error) {
 		name := fmt.Sprint(n)
 		s.add(0, name+" keyed", name+" member", name+" join", name+" charge", name+" left", name+" right", name+" ship")
 		enqueue(plainTask, name+" keyed", holdfast.Key(fmt.Sprint(n%3)))
-		enqueue(plainTask, name+" member", holdfast.Batch(name), holdfast.Delay(2*time.Second))
+		enqueue(plainTask, name+" member", holdfast.Batch(name), holdfast.Delay(longWait))
 		enqueue(plainTask, name+" join", holdfast.After(name))
 		enqueue(orderFlow, name)
 	}
@@ -169,6 +172,9 @@ func TestOneUndoBringsBackABusyQueueThroughKills(t *testing.T) {
 			var undone []jsapi.JobRemoval
 			must(t, "repeating the undo", s.run("queue undo SHOP 1", &undone))
 			t.Logf("%+v", undone[0])
+			if undone[0].Removed < fillers+10 {
+				t.Error("the removal has found hardly any job of the producer")
+			}
 
 			firings := s.firings.Load()
 			poll.For(t, "further firings", func() bool { return s.firings.Load() >= firings+2 })

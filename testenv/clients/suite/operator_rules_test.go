@@ -132,11 +132,12 @@ func (o *operator) markCancelled(w way, target *member) {
 	}
 	all := o.snapshot()
 	now := all.find(target)
+	now.answer = target.answer
 	for _, m := range w.reach(now, all) {
 		o.reached[m.id()] = true
 	}
 	mayHaveCascaded := func(m *member) bool { return m.cancelsChildren() && (!m.isLive() || len(m.lives) > 1) }
-	if now.isCancelled() && !slices.ContainsFunc(now.ancestors(), mayHaveCascaded) {
+	if now.isCancelled() && o.reached[now.id()] && !slices.ContainsFunc(now.ancestors(), mayHaveCascaded) {
 		o.cancelled[now.id()] = true
 	}
 }
@@ -167,7 +168,7 @@ func (o *operator) outlastsReplacement(m *member) bool {
 func (o *operator) checkEffect(verb string, w way, target *member) {
 	now := o.snapshot().find(target)
 	switch {
-	case verb == "redrive", verb == "override":
+	case verb == "redrive", verb == "override", verb == "undo": // operator.undo has checked the last
 	case verb == "forget" && target.hasLetter(): // it is a redrive
 	case target.answer.failed:
 		o.violate("an action fails", "%s by %s: %v", verb, w.name, now)

@@ -248,7 +248,7 @@ func (o *operator) plan() (plan []intervention) {
 	for range o.random.IntN(4) {
 		plan = append(plan, intervention{
 			verb: pick(o.random, "cancel", "cancel", "cancel", "redrive", "redrive", "redrive", "skip", "skip", "forget",
-				"replace", "replace", "override"),
+				"replace", "replace", "override", "undo", "undo", "undo"),
 			moments: pick(o.random, never, 1+o.random.IntN(4), 1+o.random.IntN(12)),
 			races:   o.random.IntN(2) == 0,
 			random:  o.fork(),

@@ -63,10 +63,11 @@ type tree struct {
 	queue
 	prefix      string
 	firstSeq    uint64
-	deleted     []uint64           // the dead letters that the operator has deleted
-	replaceable bool               // the root has a unique name, and so has each only child
-	approving   bool               // waits for an approval get it
-	held        chan chan struct{} // a job has reached the awaited moment, and continues when the inner channel is closed
+	deleted     []uint64                  // the dead letters that the operator has deleted
+	purged      map[uint64]*jsapi.JobInfo // see recall
+	replaceable bool                      // the root has a unique name, and so has each only child
+	approving   bool                      // waits for an approval get it
+	held        chan chan struct{}        // a job has reached the awaited moment, and continues when the inner channel is closed
 
 	mu         sync.Mutex
 	plots      map[string]plot
@@ -88,7 +89,7 @@ type execution struct {
 func (c *crew) newTree(q queue, name string) *tree {
 	t := &tree{
 		crew: c, queue: q, prefix: name, firstSeq: q.state("").LastSeq + 1, held: make(chan chan struct{}, 1),
-		plots: map[string]plot{}, uniques: map[string]string{},
+		plots: map[string]plot{}, uniques: map[string]string{}, purged: map[uint64]*jsapi.JobInfo{},
 		executions: map[string][]*execution{}, rescued: map[string]bool{},
 	}
 	c.trees.Store(name, t)
@@ -445,7 +446,7 @@ type family []*member
 func (t *tree) snapshot() (jobs family) {
 	bySeq := map[uint64]*member{}
 	for seq, last := t.firstSeq, t.state("").LastSeq; seq <= last; seq++ {
-		info := t.ask("INFO", object{"seq": seq})
+		info := t.recall(seq)
 		if info.Seq != seq || info.FailureOf != 0 {
 			continue
 		}

@@ -36,6 +36,8 @@ func waysTo(verb string) []way {
 		return slices.Concat(singleCancels(), bulkCancels())
 	case "redrive":
 		return slices.Concat(singleRedrives(), bulkRedrives(), taskRedrives())
+	case "undo":
+		return undoneRemovals()
 	case "skip":
 		return skips()
 	case "forget":

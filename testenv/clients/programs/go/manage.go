@@ -61,7 +61,7 @@ func manage(ctx context.Context, client *holdfast.Client, c *command) (any, erro
 	case "cancel", "purge":
 		_, hasTenant := with["tenant"]
 		filter.AllTenants = !hasTenant
-		if call == "cancel" {
+		if c.Call == "cancel" {
 			return queue.Cancel(ctx, filter)
 		}
 		_, filter.SkipFailureTasks = with["skip_failure_tasks"]
