@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -74,7 +73,9 @@ func (c Client) Undo(
 	reply, err := callStream[jsapi.JobUndoResponse](ctx, c, jsapi.VerbJobUndo, queue, jsapi.JobUndoRequest{Removals: numbers})
 	removals := reply.Removals
 	for err == nil && slices.ContainsFunc(removals, func(r jsapi.JobRemoval) bool { return r.Undoing }) {
-		if !transport.Sleep(ctx, undoPoll) {
+		select {
+		case <-time.After(undoPoll):
+		case <-ctx.Done():
 			return removals, ctx.Err()
 		}
 		removals, err = c.Removals(ctx, queue, slices.Min(numbers))

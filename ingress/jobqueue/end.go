@@ -178,7 +178,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	} else { // even a done job may have a failure job, if JOB.FINISH ends it after its death
 		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
 	}
-	if q.history.On() || q.control.Watches(m.Seq) {
+	if q.needsFinalInfo(&job, why) {
 		q.reportFinalInfo(m, &job, j, why)
 	}
 	q.outputs.end(m.Seq, why.letterSeq)
@@ -212,6 +212,13 @@ func (q *Queue) endSavedState(m *record.Message, why *endCause) {
 func (q *Queue) releaseUnblocked() {
 	q.kept.releaseStopped()
 	q.failures.unblockFailureJobs()
+}
+
+// needsFinalInfo reports whether anything depends on reportFinalInfo. Most jobs of a purge have nothing that does.
+func (q *Queue) needsFinalInfo(job *jobs.Job, why *endCause) bool {
+	isPlain := why.unrecorded && why.entry != nil && len(why.entry.Errors)+len(why.entry.Progress) == 0 &&
+		!q.batches.mayKnowJob(job)
+	return (q.history.On() && !isPlain) || q.control.Watches(job.Seq)
 }
 
 // reportFinalInfo passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer

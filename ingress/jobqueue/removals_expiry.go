@@ -15,7 +15,7 @@ const (
 	// removalPoll is the pause between two checks whether a removal has to go.
 	removalPoll = time.Second
 	// removalStep is the most jobs that one step drops or resumes.
-	removalStep = 256
+	removalStep = 128
 
 	// Removals give way when a disk has less free space than they or the history want, within these bounds. The upper one is
 	// above the space at which histories begin to shrink.

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
@@ -14,6 +15,33 @@ import (
 )
 
 // This file has the ways in which a job enters a removal, and leaves it without being resumed.
+
+// smallJob is the size up to which the messages of kept jobs are read ahead. That bounds the memory of the rows' cache.
+const smallJob = 4 << 10
+
+// ReadAhead implements control.Removals. Most of the rows that a removal looks up do not exist.
+func (r *removals) ReadAhead(first, last uint64) {
+	q := r.queue
+	if state := q.planned.State(); state.Bytes < smallJob*state.Messages {
+		q.rows.ReadAhead(rowkind.Saved, first, last)
+	}
+	for _, kind := range []byte{rowkind.StepHead, rowkind.KeptJob, rowkind.Errors, rowkind.Progress} {
+		q.rows.ReadAhead(kind, first, last)
+	}
+	for j := range q.allConsumers {
+		q.planned.JobRows(j.handle.ID()).ReadAhead(rowkind.Job, first, last)
+	}
+}
+
+// readAheadKept is ReadAhead for a pass over the kept jobs that has reached the job seq.
+func (r *removals) readAheadKept(seq uint64) {
+	rows, last := r.queue.rows, (seq/removalStep+1)*removalStep-1
+	if r.store.Bytes <= smallJob*r.store.Jobs {
+		rows.ReadAhead(rowkind.Saved, seq, last)
+	}
+	rows.ReadAhead(rowkind.KeptJob, seq, last)
+	rows.ReadAhead(rowkind.StepHead, seq, last)
+}
 
 // Spares implements control.Removals.
 func (r *removals) Spares(m *record.Message, options *jsapi.RemovalOptions) bool {
@@ -51,7 +79,7 @@ func (r *removals) Remove(current *removal.Removal, m *record.Message, withChild
 
 // removeDescendant is Remove for a job that the cascade of a removal has reached. A dead job is left to become a letter.
 func (r *removals) removeDescendant(m *record.Message, job *jobs.Job, root uint64) {
-	if r.isDead(m) {
+	if r.IsDead(m) {
 		return
 	}
 	if current := r.store.Keeper(root); current != nil {
@@ -60,7 +88,8 @@ func (r *removals) removeDescendant(m *record.Message, job *jobs.Job, root uint6
 	r.endJob(m, job, endCause{removal: root, cascaded: true})
 }
 
-func (r *removals) isDead(m *record.Message) bool {
+// IsDead implements control.Removals.
+func (r *removals) IsDead(m *record.Message) bool {
 	return len(r.queue.withDead) > 0 && r.queue.storedState(m.Seq) == jsapi.JobDead
 }
 
@@ -89,7 +118,7 @@ func (r *removals) endJob(m *record.Message, job *jobs.Job, why endCause) {
 
 func (r *removals) whyNotKept(m *record.Message, job *jobs.Job) jsapi.Omission {
 	q := r.queue
-	if r.isDead(m) {
+	if r.IsDead(m) {
 		return jsapi.OmittedDead
 	}
 	holder, _ := q.unique.Lookup(job.Unique)

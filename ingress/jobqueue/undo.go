@@ -158,7 +158,7 @@ type laterCancels struct {
 
 // load reads the next removals, and reports whether none is left.
 func (c *laterCancels) load(store *removal.Store) (complete bool) {
-	if !slices.Equal(c.undoing, store.Undoing) || store.Next == 0 && c.upTo >= store.Last {
+	if !slices.Equal(c.undoing, store.Undoing) {
 		*c = laterCancels{undoing: store.Undoing, upTo: store.Undoing[0], byTenant: map[string][]jsapi.JobRemoval{}}
 	}
 	for n := 0; c.upTo < store.Last && n < removalStep; n++ {

@@ -29,6 +29,7 @@ type resumption struct {
 // queue has no space.
 func (o *undoOp) resumeJob(from *removal.Removal, seq uint64) (size uint64, _ *jsapi.Error) {
 	q := o.removals.queue
+	o.removals.readAheadKept(seq)
 	x := resumption{queue: q, m: q.kept.store.Message(seq)}
 	if x.m == nil { // the omission of an earlier job of this step has taken it along
 		return 0, nil

@@ -20,6 +20,10 @@ type Removals interface {
 	Close(current *removal.Removal)
 	// Spares reports whether a job is a failure job that a removal does not name.
 	Spares(m *record.Message, options *jsapi.RemovalOptions) bool
+	// IsDead reports whether a stored job is dead. It reads no rows unless some job is.
+	IsDead(m *record.Message) bool
+	// ReadAhead speeds up the removal of the jobs between two sequences.
+	ReadAhead(first, last uint64)
 	// Remove removes a job or a schedule.
 	Remove(current *removal.Removal, m *record.Message, withChildren bool)
 	// Undo starts to resume the jobs of some removals, unless it is doing that already.
@@ -39,7 +43,7 @@ type Removals interface {
 }
 
 // removeStepJobs is the most jobs that a JOB.BULK removes in one commit.
-const removeStepJobs = 256
+const removeStepJobs = 128
 
 // removesJobs reports whether a valid request is part of a removal.
 func removesJobs(req *jsapi.JobBulkRequest) bool {
@@ -82,6 +86,10 @@ func (o *bulkOp) removeStep(p *plan.Planner, s *plan.Stream) uint64 {
 	if o.err != nil {
 		return q.env.History.DependsOn()
 	}
+	next := step.left[:min(len(step.left), removeStepJobs)]
+	if len(next) > 1 {
+		q.env.Removals.ReadAhead(next[len(next)-1], next[0])
+	}
 	before := s.State().Bytes
 	for n, read := 0, 0; len(step.left) > 0 && n < removeStepJobs && read < plan.StepBytes && !p.Full(); n++ {
 		if m := o.readNext(s); m != nil {
@@ -107,23 +115,36 @@ func (o *bulkOp) readNext(s *plan.Stream) *record.Message {
 }
 
 func (o *bulkOp) removeIfSelected(current *removal.Removal, s *plan.Stream, m *record.Message) {
-	q, step, options := o.queue, &o.planned, o.req.Removal
-	info := q.describeJob(s, m)
-	isNamed := options.Everything || o.req.State != ""
-	selected := o.selects(m, info) || (options.Everything && info.State == jsapi.JobSchedule)
+	q, step := o.queue, &o.planned
 	switch {
-	case !selected || (info.State == jsapi.JobDead && !isNamed && q.env.Index.HasLetters()):
+	case !o.mayRemove(s, m):
 		step.Unmatched = append(slices.Clip(step.Unmatched), m.Seq)
 		return
-	case q.env.Removals.Spares(m, options):
+	case q.env.Removals.Spares(m, o.req.Removal):
 		step.FailureJobs++
 		return
-	case !o.req.Children && info.State != jsapi.JobSchedule:
+	case !o.req.Children:
+		info := &jsapi.JobInfo{Seq: m.Seq}
 		q.env.Index.DescribeRelatives(info, m)
 		step.UnfinishedChildren += childrenLeft(info)
 	}
 	q.env.Removals.Remove(current, m, o.req.Children)
 	step.Changed++
+}
+
+// mayRemove reports whether a job or a schedule still meets the conditions of a removal. Unless it is named, a dead job stays,
+// so that it gets its dead letter.
+func (o *bulkOp) mayRemove(s *plan.Stream, m *record.Message) bool {
+	q, req := o.queue, &o.req
+	isNamed := req.Removal.Everything || req.State != ""
+	_, isJob := q.env.Rules.Read(m)
+	switch {
+	case !isJob && req.Removal.Everything:
+		return true
+	case !isNamed && (!isJob || (q.env.Removals.IsDead(m) && q.env.Index.HasLetters())):
+		return false
+	}
+	return (!o.wanted.needsState() && o.places == nil) || o.selects(m, q.describeJob(s, m))
 }
 
 // removalSource is the source of jsapi.JobViewRemovals.

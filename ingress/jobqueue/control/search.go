@@ -73,6 +73,10 @@ func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
 		if lacksText || !wanted.selectsLabels(&info) {
 			return false
 		}
+		if !wanted.needsState() && !o.req.Group && o.req.Text == "" {
+			_, isJob := q.env.Rules.Read(m)
+			return isJob
+		}
 		job := q.describeJob(s, m)
 		selected := wanted.selectsJob(job) && (q.env.History.On() || o.finder.inJob(m.Payload, job.Errors))
 		if selected && o.req.Group {

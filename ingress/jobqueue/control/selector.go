@@ -60,6 +60,9 @@ func selectsStoredJobs(view jsapi.JobView) bool {
 	return view == "" || view == jsapi.JobViewRetrying || view == jsapi.JobViewFailing || view == viewPending
 }
 
+// needsState reports whether a job must be described for selectsJob, which otherwise selects all but the schedules.
+func (s *selector) needsState() bool { return s.req.State != "" || s.req.View != "" }
+
 func (s *selector) retrying() bool { return s.req.View == jsapi.JobViewRetrying }
 
 // selectsLabels reports whether a job meets the conditions that do not depend on its state.

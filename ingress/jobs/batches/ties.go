@@ -48,6 +48,9 @@ func (s *Set) readTies(seq uint64) (ties []tie) {
 
 // putTies replaces the ties of a job. An empty list deletes its row.
 func (s *Set) putTies(seq uint64, ties []tie) {
+	if s.tied == 0 && len(ties) == 0 {
+		return
+	}
 	if _, ok := s.rows.Get(s.numberKey(rowkind.BatchTies, seq)); ok {
 		s.rows.Delete(s.numberKey(rowkind.BatchTies, seq))
 		s.tied--

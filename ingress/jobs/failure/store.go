@@ -169,7 +169,9 @@ func (s *Store) EndFailed(failed uint64) {
 		s.journals.Keep(failed)
 		return
 	}
-	s.rows.Delete(rowKey(rowkind.FailureFailed, failed))
+	if s.mayHaveRows {
+		s.rows.Delete(rowKey(rowkind.FailureFailed, failed))
+	}
 	s.journals.Drop(failed)
 }
 
