@@ -67,7 +67,8 @@ def on_slack(job: Job, body: str, received_at: int) -> None:
         raise PermanentError("the signature is invalid or was too old")
     callback = json.loads(body)
     if "event" not in callback:  # a notice such as app_rate_limited, which has no ID
-        on_event.using(tenant=job.tenant).enqueue(callback["type"], body)
+        notice_id = f"slack-notice:{job.headers['X-Slack-Signature']}"
+        on_event.using(id=notice_id, tenant=job.tenant).enqueue(callback["type"], body)
         return
     on_event.using(id=f"slack:{callback['event_id']}", tenant=job.tenant).enqueue(callback["event"]["type"], body)
 

@@ -64,7 +64,8 @@ const onSlack = queue.task("slack", { timeout: "1m" }, async ({ body, receivedAt
   const callback = JSON.parse(body) as { type: string; event_id: string; event?: { type: string } };
   if (!callback.event) {
     // A notice such as app_rate_limited, which has no ID.
-    await onEvent.enqueue({ kind: callback.type, body }, { tenant: job.tenant });
+    const noticeId = `slack-notice:${job.headers["X-Slack-Signature"]}`;
+    await onEvent.enqueue({ kind: callback.type, body }, { id: noticeId, tenant: job.tenant, reuseId: true });
     return;
   }
   const id = `slack:${callback.event_id}`;
