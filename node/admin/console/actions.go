@@ -229,6 +229,9 @@ func (act *action) checkFields(name string) error {
 	if (name == "cancel" || name == "purge") && (act.Seq == 0 || act.Seq+1 == 0) {
 		return fail(http.StatusBadRequest, "%s needs the sequence of a message in seq", name)
 	}
+	if name == "reset" && act.Seq != 0 {
+		return fail(http.StatusBadRequest, "a reset takes no sequence")
+	}
 	if name != "redrive" && act.Filter != "" {
 		return fail(http.StatusBadRequest, "only a redrive takes a filter")
 	}
@@ -269,6 +272,8 @@ func (act *action) buildRequest(name string) (subject string, request any, err e
 		return on(jsapi.VerbJobCancel), jsapi.JobCancelRequest{JobRef: batch, Children: act.Children}, nil
 	case "purge":
 		return on(jsapi.VerbStreamPurge), jsapi.PurgeRequest{Sequence: act.Seq + 1}, nil
+	case "reset": // only a purge without a bound also forgets batches and removals
+		return on(jsapi.VerbStreamPurge), jsapi.PurgeRequest{}, nil
 	case "lift":
 		changes := map[string]string{"service": act.Consumer, "lift_hold": act.Tenant}
 		return on(jsapi.VerbJobConfigure), changes, checkName("consumer", act.Consumer)

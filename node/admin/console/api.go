@@ -73,6 +73,8 @@ func (a *api) endpoints() map[string]endpoint {
 		"GET children":       a.requireUnlocked(a.limitReaders(a.listChildren)),
 		"GET relatives":      a.requireUnlocked(a.limitReaders(a.findRelatives)),
 		"GET cancel-effects": a.requireUnlocked(a.limitReaders(a.previewCancel)),
+		"GET removals":       a.requireUnlocked(a.limitReaders(a.listRemovals)),
+		"POST undo":          a.requireUnlocked(a.undoRemoval),
 		"POST matches":       a.requireUnlocked(a.changeMatches),
 		"POST schedule":      a.requireUnlocked(a.changeSchedule),
 		"POST add":           a.requireUnlocked(a.addJob),

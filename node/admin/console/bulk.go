@@ -54,21 +54,22 @@ func formatSeqs(seqs []uint64) (texts []string) {
 	return texts
 }
 
-// changeMatches runs or cancels jobs of a matchList, if they still meet the state and the text of its search.
+// changeMatches runs, cancels or purges jobs of a matchList, if they still meet the state and the text of its search.
 func (a *api) changeMatches(r *http.Request) (any, error) {
 	var act struct {
 		target
-		Action   string            `json:"action"`
-		State    jsapi.JobState    `json:"state"`
-		Text     string            `json:"text"`
-		In       []jsapi.TextPlace `json:"in"`
-		Seqs     []json.Number     `json:"seqs"`
-		Children bool              `json:"children"`
+		Action   string                `json:"action"`
+		State    jsapi.JobState        `json:"state"`
+		Text     string                `json:"text"`
+		In       []jsapi.TextPlace     `json:"in"`
+		Seqs     []json.Number         `json:"seqs"`
+		Children bool                  `json:"children"`
+		Removal  *jsapi.RemovalOptions `json:"removal"`
 	}
 	if err := readAction(r, &act); err != nil {
 		return nil, err
 	}
-	request := jsapi.JobBulkRequest{Action: act.Action, Text: act.Text, In: act.In, Children: act.Children}
+	request := jsapi.JobBulkRequest{Action: act.Action, Text: act.Text, In: act.In, Children: act.Children, Removal: act.Removal}
 	request.State, request.View = stateOrView(act.State)
 	for _, text := range act.Seqs {
 		seq, err := strconv.ParseUint(text.String(), 10, 64)
@@ -81,9 +82,10 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 	defer cancel()
 	reply, err := a.client(act.Account).ChangeJobs(ctx, act.Stream, request)
 	a.logAction(r, clip(act.Action)+"-all", act.target, err, zap.String("state", clip(string(act.State))),
-		zap.Uint64("changed", reply.Changed), zap.Stringers("seqs", act.Seqs), zap.Bool("children", request.Children))
+		zap.Uint64("changed", reply.Changed), zap.Stringers("seqs", act.Seqs), zap.Bool("children", request.Children),
+		zap.Any("removal", reply.Removal))
 	return outcome{
 		Changed: reply.Changed, Skipped: reply.Skipped, Why: reply.Why, UnfinishedChildren: reply.UnfinishedChildren,
-		Unmatched: formatSeqs(reply.Unmatched),
+		Unmatched: formatSeqs(reply.Unmatched), Removal: newRemoval(reply.Removal), FailureJobs: reply.FailureJobs,
 	}, err
 }

@@ -18,6 +18,8 @@ type cancelEffects struct {
 	Children     uint64   `json:"children"`
 	Bound        uint64   `json:"bound"`
 	FailureTasks []string `json:"failure_tasks"`
+	// Parents are those of the jobs that have not ended. One that stays sees its child fail, which no undo takes back.
+	Parents []string `json:"parents"`
 }
 
 func (a *api) previewCancel(ctx context.Context, q url.Values) (any, error) {
@@ -26,6 +28,7 @@ func (a *api) previewCancel(ctx context.Context, q url.Values) (any, error) {
 		return nil, err
 	}
 	effects := cancelEffects{FailureTasks: []string{}}
+	parents := make(map[uint64]bool)
 	seqs := strings.Split(q.Get("seqs"), ",")
 	for _, text := range seqs {
 		seq, err := strconv.ParseUint(text, 10, 64)
@@ -38,9 +41,27 @@ func (a *api) previewCancel(ctx context.Context, q url.Values) (any, error) {
 		}
 		if info != nil {
 			effects.addJob(info)
+			parents[info.Parent] = true
 		}
 	}
-	return effects, nil
+	delete(parents, 0)
+	effects.Parents, err = a.findUnfinished(ctx, t, parents)
+	return effects, err
+}
+
+// findUnfinished returns the current sequences of those jobs that are still in the queue.
+func (a *api) findUnfinished(ctx context.Context, t target, seqs map[uint64]bool) ([]string, error) {
+	unfinished := []string{}
+	for seq := range seqs {
+		info, err := a.findJob(ctx, t, jsapi.JobRef{Seq: seq, Follow: true})
+		if err != nil {
+			return nil, err
+		}
+		if info != nil && !info.State.Final() {
+			unfinished = append(unfinished, strconv.FormatUint(info.Seq, 10))
+		}
+	}
+	return unfinished, nil
 }
 
 func (e *cancelEffects) addJob(info *jsapi.JobInfo) {

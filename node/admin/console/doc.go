@@ -27,10 +27,12 @@
 //	GET  reasons             the same dead letters, grouped by jobclient.ErrorGroups
 //	GET  workflow            a batch and the batches and jobs connected to it: account, stream, batch, tenant
 //	GET  payload             one whole payload, as a download: account, stream, seq
-//	POST matches             run or cancel such jobs: action, seqs, state, text, in, children
+//	GET  removals            a queue's newest purges and bulk cancels: account, stream, number
+//	POST matches             run, cancel or purge such jobs: action, seqs, state, text, in, children, removal
+//	POST undo                start to undo a removal: number
 //	POST schedule            run, pause, resume or delete a schedule: action, name, tenant
 //	POST add, rerun          store a job: see newJob, or the seq of one that has ended
-//	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, pause, resume, lift,
+//	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, reset, pause, resume, lift,
 //	     pause-tenant, resume-tenant: see action
 //
 // Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so

@@ -55,7 +55,7 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
 	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, tenantList, workflow,
-		jsapi.JobStatsResponse:
+		removalList, jsapi.JobStatsResponse:
 	default:
 		return nil, denied
 	}

@@ -36,6 +36,9 @@ type outcome struct {
 	Choices   []choice `json:"choices,omitempty"`
 	// Undone are the letters that a redrive has skipped, because a failure task may have undone the steps of their jobs.
 	Undone []choice `json:"undone,omitempty"`
+	// Removal is that of a purge, a bulk cancel or an undo. FailureJobs counts the failure jobs that have stayed.
+	Removal     *removal `json:"removal,omitempty"`
+	FailureJobs uint64   `json:"failure_jobs,omitempty"`
 	// Verdict is what the worker has made of an answer.
 	jobclient.Verdict
 }

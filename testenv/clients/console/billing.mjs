@@ -7,15 +7,17 @@ import { chromium } from "playwright-core";
 
 import { lists } from "./lists.mjs";
 import { confirm, env, inspectBoth, open, options, press, sees } from "./page.mjs";
+import { removals } from "./removals.mjs";
 
 /** @typedef {{ seq: number, state: string, held_by?: string, result?: string, asks?: object[], waits?: { name: string }[], steps: string[], jobs: Info[] }} Info */
 
-test("an operator's mistakes", { concurrency: 2 }, async (t) => {
+test("an operator's mistakes", { concurrency: 3 }, async (t) => {
   const browser = await chromium.launch({ executablePath: env("CHROMIUM") });
   t.after(() => browser.close());
   await Promise.all([
     t.test("on jobs", { concurrency: 1 }, (t) => jobs(t, browser)),
     t.test("in lists", { concurrency: 1 }, (t) => lists(t, browser)),
+    t.test("in purges and cancels", { concurrency: 1 }, (t) => removals(t, browser)),
   ]);
 });
 
@@ -30,9 +32,10 @@ async function jobs(t, browser) {
   const call = async (verb, body) => JSON.parse((await nc.request(`$JS.API.JOB.${verb}.BILLING`, JSON.stringify(body), options({}))).string());
   /** @type {(id: string, holds: (info: Info) => unknown) => Promise<Info>} */
   async function until(id, holds) {
-    for (; ; await sleep(20)) {
+    for (const deadline = Date.now() + 30_000; ; await sleep(20)) {
       const info = await call("INFO", { id });
       if (holds(info)) return info;
+      assert.ok(Date.now() < deadline, `${id} stays ${JSON.stringify(info)}`);
     }
   }
   const inState = (/** @type {string} */ id, /** @type {string} */ state) => until(id, (info) => info.state === state);

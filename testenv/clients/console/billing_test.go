@@ -82,7 +82,7 @@ func (b *billing) runLenient(ctx context.Context, job *holdfast.Job, id string) 
 
 func TestBrowserGuardsAgainstMistakes(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	cluster := start(t, 1)
 	check(t, cluster.WaitReady(ctx))

@@ -132,11 +132,13 @@ async function operate(t, browser) {
   await t.test("a purge needs the name, and spares later jobs", async () => {
     await press(page, "Clear");
     await press(page, "Purge all");
-    await page.keyboard.type("wrong\n");
+    await sees(page.getByRole("dialog"), "Purge 2 jobs");
+    await page.getByLabel("Type the name").fill("wrong");
+    await page.keyboard.press("Enter");
     assert.equal(await page.locator("dialog input:invalid").count(), 1);
     await js.publish(subject, "later");
     await page.getByLabel("Type the name").fill(queue);
-    await confirm(page, "Purge", "Purged 2 jobs.");
+    await confirm(page, "Purge 2 jobs", "Purged 2 jobs.");
     assert.equal((await nextJob()).string(), "later");
   });
 
@@ -205,7 +207,7 @@ test("the console", { concurrency: 2 }, async (t) => {
     await sees(page, "restart the node with --admin-token-file");
     assert.ok(await page.getByRole("button", { name: "Pause workers" }).isDisabled());
     assert.equal(await page.getByText("private").count(), 0);
-    for (const route of ["job", "jobs", "records", "letters", "reasons", "workflow", "tasks", "workers", "find", "children", "relatives", "cancel-effects"]) {
+    for (const route of ["job", "jobs", "records", "letters", "reasons", "workflow", "tasks", "workers", "find", "children", "relatives", "cancel-effects", "removals"]) {
       const url = new URL(`console/api/${route}?account=SHOP&stream=ORDERS&seq=1`, page.url());
       assert.equal((await page.request.get(url.href)).status(), 403, route);
     }

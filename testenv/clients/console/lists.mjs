@@ -51,13 +51,13 @@ export async function lists(t, browser) {
     await sees(rows.nth(2), "paused");
     const word = await rows.nth(2).getByText("acme", { exact: true }).boundingBox();
     assert.ok((word?.height ?? Infinity) < 30, "a short word is broken");
-    await inspectBoth(page, "schedules-by-name");
-    await page.setViewportSize({ width: 980, height: 760 });
-    await inspect(page, "schedules-narrow");
     await press(page, "Next");
     await sees(rows.first(), "report-20");
     await search("Name", "REPORT-03");
     await sees(rows.first(), "report-03");
+    await inspectBoth(page, "schedules-by-name");
+    await page.setViewportSize({ width: 980, height: 760 });
+    await inspect(page, "schedules-narrow");
     await press(page, "Cancel schedule report-03 of the tenant acme");
     await sees(dialog, "Cancel the schedule report-03 of the tenant acme?");
     await call("SCHEDULE.REPORTS", { name: nameOf(3), action: "pause" });

@@ -184,7 +184,7 @@ export async function onCall(t, browser) {
     await sees(rows.first(), "cron.tick");
     assert.equal(await rows.count(), 1);
     await click(button("Purge all"));
-    await sees(page.getByRole("dialog"), "Purge 2 messages (jobs and schedules)?");
+    await sees(page.getByRole("dialog"), "This leaves 1 schedule.");
     await page.keyboard.press("Escape");
   });
 

@@ -107,24 +107,23 @@ export function runNow(queue, jobs, label) {
 }
 
 /**
+ * Cancels one job, which cannot be undone.
  * @param {Target} queue
- * @param {string[]} seqs
+ * @param {string} seq
  */
-export function cancel(queue, seqs) {
-  const verb = `Cancel job${seqs.length === 1 ? "" : "s"}`;
-  const options = cancelOptions(queue);
+export function cancel(queue, seq) {
+  const [verb, options] = ["Cancel job", cancelOptions(queue)];
   return confirm({
-    title: `Cancel ${subject(seqs, "job")}?`,
+    title: `Cancel job ${seq}?`,
     body: [
-      h("p", {}, seqs.length === 1 ? "It is" : "They are", " permanently removed from ", strong(queue.stream),
-        ". The worker of a running job is notified when it next reports progress."),
+      h("p", {}, "It is permanently removed from ", strong(queue.stream), ". The worker of a running job is notified when it next reports progress."),
       ...options.elements,
     ],
     verb,
     destructive: true,
-    prepare: (_, closed) => options.count(seqs, closed).then(() => verb),
+    prepare: (_, closed) => options.count([seq], closed).then(() => verb),
     async run(report) {
-      const done = await apply("cancel-job", { ...queue, children: options.children() }, seqs, report);
+      const done = await apply("cancel-job", { ...queue, children: options.children() }, [seq], report);
       return linkJobs(queue, `Cancelled ${plural(done.changed, "job")}.${skips(done)}${childrenLeft(done)}`);
     },
   });
@@ -171,31 +170,32 @@ export const remove = (target, seqs, noun, note) =>
   });
 
 /**
- * Purges the messages that the user has seen counted, and none that arrive later.
- * @param {string} account
- * @param {Store} store
- * @param {string} noun
- * @param {boolean} [withSchedules] whether some of the messages are schedules
+ * The field in which the user confirms a purge.
+ * @param {string} stream
  */
-export function purge(account, { stream, messages, last_seq: seq }, noun, withSchedules) {
-  const amount = (/** @type {number} */ n) => (withSchedules ? `${plural(n, "message")} (jobs and schedules)` : plural(n, noun));
+export function nameField(stream) {
   /** @type {HTMLInputElement} */
   const typed = h("input", {
     required: true, autocomplete: "off", autocapitalize: "off", spellcheck: "false",
     oninput: () => typed.setCustomValidity(typed.value.trim() === stream ? "" : "The name does not match."),
   });
-  return confirm({
-    title: `Purge ${amount(messages)}?`,
-    body: [
-      h("p", {}, "Everything in ", strong(stream), ` up to sequence ${seq} is permanently removed`,
-        noun === "job" ? ", including delayed jobs and schedules. No dead letters are made, and no failure task runs." : "."),
-      h("label", {}, "Type the name to confirm", typed),
-    ],
+  return h("label", {}, "Type the name to confirm", typed);
+}
+
+/**
+ * Purges the messages or dead letters that the user has seen counted, and none that arrive later.
+ * @param {string} account
+ * @param {Store} store
+ * @param {string} noun
+ */
+export const purge = (account, { stream, messages, last_seq: seq }, noun) =>
+  confirm({
+    title: `Purge ${plural(messages, noun)}?`,
+    body: [h("p", {}, "Everything in ", strong(stream), ` up to sequence ${seq} is permanently removed.`), nameField(stream)],
     verb: "Purge",
     destructive: true,
-    run: async () => `Purged ${amount((await post("purge", { account, stream, seq })).purged)}.`,
+    run: async () => `Purged ${plural((await post("purge", { account, stream, seq })).purged, noun)}. This cannot be undone.`,
   });
-}
 
 /**
  * @param {Target} queue

@@ -3,7 +3,7 @@
 import { get, post, retrying } from "./api.js";
 import { confirm } from "./dialog.js";
 import { h, patch } from "./dom.js";
-import { integer } from "./format.js";
+import { integer, plural } from "./format.js";
 import { name } from "./widgets.js";
 
 /** @import { Job, Outcome, Target } from "./types.js" */
@@ -16,13 +16,16 @@ const anyChildren = "Also cancel any unfinished children";
 /** @param {number} n */
 export const children = (n) => `${integer(n)} unfinished ${n === 1 ? "child" : "children"}`;
 
-/** @param {Target} queue */
-export function cancelOptions({ account, stream }) {
+/**
+ * @param {Target} queue
+ * @param {boolean} [purges] a purge always includes the children, and starts no failure task
+ */
+export function cancelOptions({ account, stream }, purges) {
   const box = h("input", { type: "checkbox", checked: true });
   const [text, effects] = [h("span", {}, anyChildren), h("div", { class: "stack" })];
   const label = h("label", { class: "check" }, box, text);
   return {
-    elements: [label, effects],
+    elements: [!purges && label, effects],
     /** The member of the request. A child that starts while the dialog is open is cancelled too. */
     children: () => box.checked,
     /**
@@ -34,13 +37,16 @@ export function cancelOptions({ account, stream }) {
       const found = await retrying(() => get("cancel-effects", { account, stream, seqs: seqs.slice(0, maxCounted).join(",") }), () => !closed.aborted);
       const owner = seqs.length === 1 && !partial ? "its" : "their";
       const tasks = found.failure_tasks;
+      const selected = new Set(seqs);
+      const parents = found.parents.filter((seq) => !selected.has(seq)).length;
       label.hidden = found.children === 0 && found.bound > 0 && seqs.length === 1; // there is no choice
       patch(text, found.children > 0 ? `Also cancel ${owner} ${children(found.children)}${partial ? " or more" : ""}, with all descendants` : anyChildren);
       patch(effects,
-        found.bound > 0 && h("p", {}, `The workflow's option "children" cancels ${owner} ${children(found.bound)} in any case.`),
+        !purges && found.bound > 0 && h("p", {}, `The workflow's option "children" cancels ${owner} ${children(found.bound)} in any case.`),
         tasks.length > 0 && h("p", {}, `The failure task${tasks.length > 1 ? "s" : ""} `,
-          ...tasks.flatMap((task, i) => [i > 0 && ", ", h("strong", {}, name(task))]), " will run",
-          found.children > 0 ? ", and may undo work while children that are not cancelled continue." : "."),
+          ...tasks.flatMap((task, i) => [i > 0 && ", ", h("strong", {}, name(task))]), purges ? " will not run" : " will run",
+          !purges && found.children > 0 ? ", and may undo work while children that are not cancelled continue." : "."),
+        parents > 0 && h("p", {}, `This fails a child of ${plural(parents, "other job")}, which may act on that failure for good.`),
         partial && h("p", { class: "muted" }, `Only the first ${integer(Math.min(seqs.length, maxCounted))} jobs were checked for children and failure tasks.`));
     },
   };

@@ -14,6 +14,7 @@ import { journalPager, mayRepeat, pendingSteps, repeatStep, sendButton } from ".
 import { jobOutput } from "./output.js";
 import { poll } from "./poll.js";
 import { redriveJob, redriveWarning } from "./redrive.js";
+import { removalLink } from "./removals.js";
 import { finish, mayFinish, replaceResult, skip } from "./results.js";
 import { cancelSchedules, skippedFirings } from "./schedules.js";
 import { deepestDead, hasBranch, jobTree } from "./tree.js";
@@ -249,9 +250,9 @@ function jobButtons({ queue, m, letter, relatives }, job, after) {
     mayRedrive && action("Redrive", () => redriveJob(queue, job, relatives?.ancestors, letterNote(letter)), { class: "primary" }),
     mayRedrive && queue.records && action("Skip", () => skip(target, job)),
     job.by_hand && action("Replace result", () => replaceResult(target, job)),
-    job.ended && !letter && !job.redriven_as && !job.kept_for && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
+    job.ended && !letter && !job.redriven_as && !job.kept_for && !job.removal && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
     hasOrphans(job) && queue.store.may_delete && action("Cancel children", () => cancelChildren(target, job)),
-    !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => (m?.schedule ? cancelSchedules(target, [m]) : cancel(target, [seq]))));
+    !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => (m?.schedule ? cancelSchedules(target, [m]) : cancel(target, seq))));
 }
 
 /**
@@ -272,6 +273,7 @@ function verdict(found, root, after) {
       hasOrphans(job) && h("p", { class: "cause" }, `It has left ${children(job.unfinished_children ?? 0)}, which will still run.`),
       ...(job.redrive_warnings ?? []).map((text) => h("p", {}, redriveWarning(text))),
       job.kept_for && h("p", {}, "The death of ", jobLink(queue, job.kept_for), " has cancelled it. A redrive of that job continues it."),
+      job.removal !== undefined && h("p", {}, "An undo of ", removalLink(queue, job.removal), " continues it."),
       job.redriven_as && h("p", {}, "It was redriven as ", jobLink(queue, job.redriven_as), "."),
       job.ended && onlyRecord && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
     jobButtons(found, job, after));

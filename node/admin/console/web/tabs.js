@@ -4,13 +4,14 @@ import { cancel, purge, remove, runEffects, runLabel, runNow } from "./actions.j
 import { runAgain } from "./add.js";
 import { access } from "./api.js";
 import { askPanel } from "./asks.js";
-import { changeAll } from "./bulk.js";
+import { cancelSelected, changeAll, purgeJobs } from "./bulk.js";
 import { h, patch } from "./dom.js";
 import { capital, integer } from "./format.js";
 import { letterPanel, letterSource } from "./letters.js";
 import { pagedList } from "./list.js";
 import { messageList, scheduleTable } from "./messages.js";
 import { byState, isJobQueue } from "./queues.js";
+import { removalPanel } from "./removals.js";
 import { finish } from "./results.js";
 import { cancelSchedules } from "./schedules.js";
 import { taskPanel } from "./tasks.js";
@@ -42,6 +43,7 @@ const parameters = {
   tenants: ["tenant", "paused"],
   asks: ["tenant"],
   workers: /** @type {string[]} */ ([]),
+  removals: /** @type {string[]} */ ([]),
 };
 
 /** @param {Store} store */
@@ -84,17 +86,20 @@ export function storedSource(queue, query) {
       { verb: "Finish", applies: (m) => Boolean(m.job?.forever && queue.records), run: (_seqs, _note, messages) => finish(target, jobsOf(messages)) },
       {
         verb: "Cancel", applies: (m) => mayDelete && Boolean(m.job && !m.job.ended),
-        run: (seqs, _note, messages = []) => (schedules ? cancelSchedules(target, messages) : cancel(target, seqs)),
+        run(seqs, _note, messages = []) {
+          if (schedules) return cancelSchedules(target, messages);
+          return seqs.length === 1 ? cancel(target, seqs[0]) : cancelSelected(target, seqs);
+        },
       },
       { verb: "Delete", applies: (m) => mayDelete && !m.job, run: (seqs) => remove(target, seqs, noun) },
     ],
-    buttons: ({ store, jobs }, after, listed) => [
+    buttons: ({ store }, after, listed) => [
       ...(noun === "job" && listed > 0 && narrowed ? [
         ["retrying", "delayed"].includes(query.state) && actionButton("Run all now", () => after(changeAll("run", target, query))),
         mayDelete && actionButton("Cancel all", () => after(changeAll("cancel", target, query)), { class: "danger" }),
       ] : []),
       store.may_purge && store.messages > 0 && !Object.values(query).some(Boolean) &&
-        actionButton("Purge all", () => after(purge(queue.account, store, noun, noun === "job" && store.messages > jobs)), { class: "danger" }),
+        actionButton("Purge all", () => after(noun === "job" ? purgeJobs(target) : purge(queue.account, store, noun)), { class: "danger" }),
     ],
   };
 }
@@ -133,7 +138,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     if (!isJobQueue(queue)) return "messages";
     if (tab === "schedules") return tab;
     if (params.get("job") || (params.get("text") && !tab && !params.get("state"))) return "found";
-    if (tab === "tasks" || tab === "workers" || tab === "tenants" || tab === "asks") return tab;
+    if (tab === "tasks" || tab === "workers" || tab === "tenants" || tab === "asks" || tab === "removals") return tab;
     return tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
   }
 
@@ -180,6 +185,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     const shown = AbortSignal.any([signal, opened.signal]);
     if (tab === "tasks") return [taskPanel(queue, query.since ?? "1h", shown, go)];
     if (tab === "asks") return [askPanel(queue, query, shown)];
+    if (tab === "removals") return [removalPanel(queue, shown, refreshQueue)];
     if (tab === "workers") return [workerPanel(queue, shown)];
     if (tab === "tenants") return [tenantPanel(queue, query, shown, go, refreshQueue)];
     const list = (/** @type {Source} */ source) => pagedList(queue, source, refreshQueue);
@@ -217,7 +223,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     patch(tabs, jobs ? tab("stored", "Jobs", queue.jobs) : tab("messages", "Messages", queue.messages),
       jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"), jobs && tab("tenants", "Tenants"),
       jobs && queue.records && tab("asks", "Asks"), jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),
-      queue.letters && tab("dead", "Dead letters", queue.letters.messages));
+      queue.letters && tab("dead", "Dead letters", queue.letters.messages), jobs && tab("removals", "Removals"));
     const counts = current === "stored" ? stateCounts(queue) : {};
     const states = current === "stored"
       ? ["ready", "running", "retrying", "delayed", "blocked", ...(queue.records ? ["waiting"] : []), ...(counts.dead > 0 ? ["dead"] : [])]
@@ -233,7 +239,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
   function show(latest) {
     queue = latest;
     showChoices();
-    form.hidden = Boolean(session.locked) || ["tasks", "workers"].includes(currentTab());
+    form.hidden = Boolean(session.locked) || ["tasks", "workers", "removals"].includes(currentTab());
     if (session.locked) {
       patch(content, empty("Messages are locked", "This node has no admin token."));
     } else if (panels) {

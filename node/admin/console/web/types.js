@@ -75,7 +75,7 @@
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
  *   skipped?: number, last_skipped?: string, skip_reason?: string, late?: string[], abridged?: boolean, workflow?: boolean,
  *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, failing?: boolean, scheduled_at?: string, quota?: string,
- *   has_output?: boolean, wait?: Omit<Wait, "text">, by_hand?: "finished" | "skipped" }} Job
+ *   has_output?: boolean, wait?: Omit<Wait, "text">, by_hand?: "finished" | "skipped", removal?: number }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean, ask?: string }} Wait
  * @typedef {{ id: string, name: string, question?: Content, asked: string, deadline?: string, seq: string, tenant?: string,
@@ -103,17 +103,25 @@
  * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
  * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
  * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume" |
- *   "lift" | "skip" | "send" | "forget" | "matches" | "schedule" | "pause-tenant" | "resume-tenant"} Verb
+ *   "lift" | "skip" | "send" | "forget" | "matches" | "schedule" | "pause-tenant" | "resume-tenant" | "undo" | "reset"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, ask?: string, action?: string, state?: string, name?: string,
- *   children?: boolean, text?: string, in?: string[], replace?: boolean, waits?: Record<string, Job["wait"]> }} Action
+ *   children?: boolean, text?: string, in?: string[], replace?: boolean, waits?: Record<string, Job["wait"]>,
+ *   removal?: RemovalOptions, number?: string }} Action
  * @typedef {{ letter: string, job: string, ancestors?: string[] }} Choice
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
  *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
  *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[], undone?: Choice[],
- *   accepted?: boolean, rejected?: string }} Outcome
- * @typedef {{ children: number, bound: number, failure_tasks: string[] }} CancelEffects
+ *   accepted?: boolean, rejected?: string, removal?: Removal, failure_jobs?: number }} Outcome
+ * @typedef {{ children: number, bound: number, failure_tasks: string[], parents: string[] }} CancelEffects
+ * @typedef {{ task?: string, filter?: string, tenant?: string }} Selection
+ * @typedef {{ token?: string, more?: boolean, total?: number, selection?: Selection, permanent?: boolean, everything?: boolean,
+ *   skip_failure_tasks?: boolean }} RemovalOptions
+ * @typedef {{ number: string, action: string, time: string, expires?: string, selection?: Selection, removed: number, schedules?: number,
+ *   kept: number, resumed?: number, omitted?: { count: number, why: string }[], permanent?: string, undone?: boolean,
+ *   undoing?: boolean, error?: string }} Removal
+ * @typedef {{ removals: Removal[], older: number }} RemovalList
  * @typedef {{ position: number, type?: string, topic?: string, step?: string, text: string, is_string?: boolean, level?: string,
  *   time?: number, attempt?: number, from?: number, all?: boolean, reason?: string }} OutputLine
  * @typedef {{ lines: OutputLine[], next: number, more: boolean, gap: boolean, ended: boolean, incomplete: boolean }} OutputPage
@@ -123,7 +131,8 @@
  * @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage,
  *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList,
  *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList, matches: MatchList, children: ChildPage,
- *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects, output: OutputPage, tenants: TenantList, asks: AskPage }} Responses
+ *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects, output: OutputPage, tenants: TenantList, asks: AskPage,
+ *   removals: RemovalList }} Responses
  */
 
 /**
