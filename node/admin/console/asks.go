@@ -32,7 +32,8 @@ type shownAsk struct {
 func newAsk(open *jobclient.OpenAsk) shownAsk {
 	shown := shownAsk{
 		ID: open.ID, Name: open.Name, Asked: open.Asked, Deadline: open.Deadline, Seq: open.Seq, Tenant: open.Tenant,
-		Subject: clip(open.Subject), JobID: open.JobID, Takes: jobclient.DescribeAnswer(&open.JobAsk), Rejected: open.Rejected,
+		Subject: clip(open.Subject), JobID: open.JobID, Takes: jobclient.DescribeAnswer(&open.JobAsk),
+		Rejected: open.Rejected,
 	}
 	if len(open.Question) == 0 {
 		return shown

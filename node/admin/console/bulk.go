@@ -69,7 +69,9 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 	if err := readAction(r, &act); err != nil {
 		return nil, err
 	}
-	request := jsapi.JobBulkRequest{Action: act.Action, Text: act.Text, In: act.In, Children: act.Children, Removal: act.Removal}
+	request := jsapi.JobBulkRequest{
+		Action: act.Action, Text: act.Text, In: act.In, Children: act.Children, Removal: act.Removal,
+	}
 	request.State, request.View = stateOrView(act.State)
 	for _, text := range act.Seqs {
 		seq, err := strconv.ParseUint(text.String(), 10, 64)

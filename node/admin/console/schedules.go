@@ -53,7 +53,7 @@ func compareSchedules(a, b *jsapi.JobInfo) int {
 		cmp.Compare(a.Seq, b.Seq))
 }
 
-// matchesSchedule reports whether the search's job is a part of a schedule's name, or its text is a part of the schedule's row.
+// matchesSchedule reports whether the search's job is a part of a schedule's name, or its text is a part of the row.
 func (s *search) matchesSchedule(info *jsapi.JobInfo) bool {
 	shown := cmp.Or(info.Name, info.Subject)
 	if s.text != "" {

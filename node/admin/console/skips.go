@@ -47,7 +47,8 @@ const maxUndone = 256
 // read, the user gets only the cause of the skips.
 func (a *api) findUndone(ctx context.Context, t target, request *jsapi.RedriveRequest) (undone []choice) {
 	query := url.Values{
-		"account": {t.Account}, "stream": {t.Stream}, "filter": {request.Filter}, "letter": {strconv.FormatUint(request.Seq, 10)},
+		"account": {t.Account}, "stream": {t.Stream}, "filter": {request.Filter},
+		"letter": {strconv.FormatUint(request.Seq, 10)},
 	}
 	letters, err := a.openArchive(ctx, query, jobclient.DeadLetters)
 	if err != nil {
