@@ -134,6 +134,9 @@ func holdsTheKeyForAFailureJob(c *trial) {
 
 func cancelsOrPurges(c *trial) {
 	c.start(withFailureTask)
+	first := c.add(nil) // a test client learns the failure task when its worker first runs
+	c.next().finish(nil)
+	c.becomes(first, "done")
 	c.manage("pause", nil).ok()
 	cancelled := c.add(object{"id": "cancelled"})
 	c.manage("cancel", nil).is(1)
