@@ -102,7 +102,7 @@ func (d *directory) ancestors() (clusters []string) {
 	return clusters
 }
 
-// Continues reports whether the cluster with this metadata has the given ID, or descends from that cluster through restores.
+// Continues reports whether the cluster with this metadata has the given ID, or was restored from that cluster.
 func Continues(meta *replication.Meta, id string) (bool, error) {
 	own, _, errOwn := replication.Row[replication.ClusterRow](meta, replication.ClusterKey)
 	ancestor, errAncestor := meta.Get(cluster.AncestorPrefix + id)

@@ -26,7 +26,7 @@ var gaugeTable = [gauges]description{
 var (
 	rejectedPublishes = description{"holdfast_stream_rejected_publishes_total", "Publishes that a job queue has rejected under this leader, with or without a reply subject."}
 	skippedFirings    = description{"holdfast_stream_skipped_firings_total", "Firings of a job queue's schedules that ran no job under this leader."}
-	lateFiring = description{"holdfast_stream_late_firing_age_seconds", "Time since the oldest late firing of a job queue's schedules was due. Absent if no firing is late."}
+	lateFiring        = description{"holdfast_stream_late_firing_age_seconds", "Time since the oldest late firing of a job queue's schedules was due, or 0."}
 	putOff            = description{"holdfast_stream_put_off_total", "Times that a workflow was put off under this leader: a worker could not read it (unreadable), or for over 30 s no free worker had its version (version)."}
 	unreadMessages    = description{"holdfast_stream_unread_messages_total", "Messages that jobs had not received when they were done, under this leader."}
 	taskEvents        = description{"holdfast_task_events_total", "Jobs of a task that were enqueued, done, dead or cancelled under this leader, and their failed attempts."}

@@ -51,7 +51,7 @@ func (b *seriesBuilder) addStats(streams []engine.StreamReport) []*dto.MetricFam
 }
 
 func (s *statsBuilder) addCounters(q *engine.StreamReport) {
-	const series = 5
+	const series = 6
 	if !s.admit(series) {
 		return
 	}
@@ -61,10 +61,8 @@ func (s *statsBuilder) addCounters(q *engine.StreamReport) {
 	s.putOff = append(s.putOff, newCounter(q.Totals.Unreadable, account, label("cause", "unreadable"), stream),
 		newCounter(q.Totals.NoVersion, account, label("cause", "version"), stream))
 	s.unread = append(s.unread, newCounter(q.Totals.Unread, account, stream))
-	if age := q.Totals.OldestLateFiring; age > 0 && s.admit(1) {
-		gauge := &dto.Gauge{Value: new(age.Seconds())}
-		s.late = append(s.late, &dto.Metric{Label: []*dto.LabelPair{account, stream}, Gauge: gauge})
-	}
+	age := &dto.Gauge{Value: new(q.Totals.OldestLateFiring.Seconds())}
+	s.late = append(s.late, &dto.Metric{Label: []*dto.LabelPair{account, stream}, Gauge: age})
 }
 
 func (s *statsBuilder) addEvents(q *engine.StreamReport) {

@@ -19,7 +19,7 @@ func TestTaskSeriesDisplaceNoOthers(t *testing.T) {
 	allocate(&x.Totals)
 	addEntry(&x.Totals.Tasks, "send")
 	y.Totals = x.Totals
-	const others, counters, histograms = 2 * (4 + 13), 2 * (5 + 5), 2 * 2 * 13
+	const others, counters, histograms = 2 * (4 + 13), 2 * (6 + 5), 2 * 2 * 13
 	for limit, want := range map[int]int{
 		others: 0, others + counters: counters, others + counters + histograms - 1: counters + histograms/2,
 		1000: counters + histograms,

@@ -146,7 +146,8 @@ func (c *QueueCmd) printResult(env *shell.Env, q *foundQueue) error {
 		env.Line("It has no consumer to pause, so the first worker that declares it starts its jobs.")
 	default:
 		env.Line("The queue arrives paused. Every job of the backup runs, even if it has ended since.")
-		env.Line("Cancel the jobs that must not run. Then start the queue:\n\n  holdfast queue resume %s", shell.Quote(q.Queue))
+		env.Line("Cancel the jobs that must not run. Then start the queue:\n\n  holdfast queue resume %s",
+			shell.Quote(q.Queue))
 	}
 	return nil
 }

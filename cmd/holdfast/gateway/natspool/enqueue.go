@@ -53,9 +53,9 @@ func (s *Session) Enqueue(job *Job) transport.Job {
 	}
 }
 
-// explainUnserved returns the error for a job that has reached no queue after a wait. To a user who may only publish, a queue
-// without a leader looks like a missing one. If the queue has confirmed a job, the error is therefore temporary, because
-// senders do not repeat a request after 404.
+// explainUnserved returns the error for a job that has reached no queue after a wait. To a user who may only publish, a
+// queue without a leader looks like a missing one. If the queue has confirmed a job, the error is therefore temporary,
+// because senders do not repeat a request after 404.
 func (s *Session) explainUnserved(facts *queueFacts, to transport.Call, cause error, waited time.Duration) error {
 	if errors.Is(cause, transport.ErrQueueDeleted) {
 		facts.hasStored.Store(false)
