@@ -70,6 +70,8 @@ func TestOneCommandUndoesARemoval(t *testing.T) {
 		j.want(shell.ExitOK, "undo Q 1", "had 2 jobs. Resumed 2.")
 		j.wantSeqs("", 4, 5)
 	}
+	j.job(shell.ExitOK, "info Q 1", "Redriven as job 4")
+	j.job(shell.ExitOK, "signal Q 1 go 1", "Job 1 has continued as job 4")
 
 	j.add("q.a", "Holdfast-Id:a")
 	j.job(shell.ExitOK, "cancel Q --all -f --filter q.child", "queue undo Q 2")
@@ -80,7 +82,10 @@ func TestOneCommandUndoesARemoval(t *testing.T) {
 
 	j.want(shell.ExitOK, "purge Q -f --permanent", "cannot be undone, because it was requested as permanent")
 	j.want(shell.ExitFailed, "undo Q 4", "no removal 4")
-	j.want(shell.ExitOK, "edit Q --keep-removed 0s", "3d -> 0s")
+	j.add("q.a")
+	j.want(shell.ExitOK, "purge Q -f", "queue undo Q")
+	j.want(shell.ExitFailed, "edit Q --keep-removed 0s", "keeps for an undo")
+	j.want(shell.ExitOK, "edit Q --keep-removed 0s -f", "3d -> 0s")
 	j.add("q.a")
 	j.want(shell.ExitOK, "purge Q -f", "cannot be undone, because the queue's setting")
 }

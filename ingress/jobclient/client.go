@@ -71,11 +71,10 @@ func (c Client) RequestJob(ctx context.Context, verb jsapi.Verb, queue string, r
 	return reply.JobInfo, err
 }
 
-// FindRedriven returns the latest job that redrives have made of a dead one, or of a cancelled child. It returns nil if
+// FindRedriven returns the latest job that redrives or undos have made of a dead or cancelled one. It returns nil if
 // there is none, or if the server cannot tell, for example because that job's record has expired.
 func (c Client) FindRedriven(ctx context.Context, queue string, job *jsapi.JobInfo) *jsapi.JobInfo {
-	cancelledChild := job.State == jsapi.JobCancelled && len(job.Batches) > 0
-	if job.DeadSeq == 0 && !cancelledChild {
+	if job.DeadSeq == 0 && job.State != jsapi.JobCancelled {
 		return nil
 	}
 	latest, err := c.RequestJob(ctx, jsapi.VerbJobInfo, queue, jsapi.JobRef{Seq: job.Seq, Follow: true})

@@ -74,6 +74,9 @@ func (x controlIndex) DescribeRelatives(info *jsapi.JobInfo, m *record.Message) 
 	if m == nil {
 		info.KeptFor, info.Removal = q.kept.topRoot(info.Seq), q.removals.numberOf(info.Seq)
 	}
+	if info.Purged && info.Removal != 0 {
+		info.FailureTask = q.failures.failureTaskOf(q.kept.store.Message(info.Seq))
+	}
 	q.describeRemovedRun(info)
 	if m != nil {
 		info.CancelsChildren = q.journals.CancelsChildren(m.Seq)

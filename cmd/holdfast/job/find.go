@@ -43,6 +43,12 @@ func (q *queue) find(ctx context.Context, name string, flags *lookupFlags) (*jsa
 			return nil, err
 		}
 	}
+	if errors.Is(err, errLeft) || (err == nil && job.State == jsapi.JobCancelled && !q.showsRecords) {
+		if latest := q.Jobs.FindRedriven(ctx, q.name, &jsapi.JobInfo{Seq: seq, State: jsapi.JobCancelled}); latest != nil {
+			natsclient.Line(q.Stderr, "Job %d has continued as job %d.", seq, latest.Seq)
+			job, err = latest, nil
+		}
+	}
 	if err == nil && flags.Tenant != "" && job.Tenant != string(flags.Tenant) {
 		return nil, fmt.Errorf("job %d does not belong to the tenant %q", seq, flags.Tenant)
 	}

@@ -35,7 +35,7 @@ func (c *infoCmd) Validate() error {
 
 // Run shows one job or batch.
 func (c *infoCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit(), brief: c.Lookup.Scan == 0}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit(), brief: c.Lookup.Scan == 0, showsRecords: true}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
 		if c.Batch != "" {
 			return q.showBatch(ctx, batchRequest(c.Batch, &c.Lookup))

@@ -34,6 +34,8 @@ type queue struct {
 	previews bool
 	// exact makes an ID ambiguous even if only one of its jobs is stored, or all have ended.
 	exact bool
+	// showsRecords makes a sequence name a cancelled job itself, even if an undo or a redrive has resumed it.
+	showsRecords bool
 	// numericIDs is nil until readNumericIDs has run.
 	numericIDs map[string][]namesake
 }

@@ -25,7 +25,7 @@ is rejected, because its record lacks them.`
 
 // Run stores a new job for each one that has ended.
 func (c *rerunCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit(), exact: true}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit(), exact: true, showsRecords: true}
 	originals := make(map[*jsapi.JobInfo]uint64)
 	leftAlone := make(map[*jsapi.JobInfo]uint64)
 	rerun := change{done: "rerun"}

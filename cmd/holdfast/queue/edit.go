@@ -65,6 +65,9 @@ func (e *editCmd) Run(p *natsclient.Process) error {
 
 func (e *editCmd) planStreams(ctx context.Context, c *client, plan *edit, queue *jsapi.StreamInfo) error {
 	want := e.Queue.apply(&queue.Config)
+	if want.KeepRemoved() < queue.Config.KeepRemoved() && len(c.keptRemovals(ctx, queue.Config.Name)) > 0 {
+		plan.losses = append(plan.losses, "the removed jobs that "+queue.Config.Name+" keeps for an undo")
+	}
 	if _, err := checkConfigs(want, nil); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type Command struct {
 	Pause     pauseCmd     `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
 	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause, and lift the holds that workers have asked for."`
 	Cancel    cancelCmd    `cmd:"" help:"Cancel jobs by sequence or subject. Their descendants end too, and their failure tasks run."`
-	Purge     purgeCmd     `cmd:"" help:"Discard the jobs of a queue, or its dead letters, or its history. No failure task runs."`
+	Purge     purgeCmd     `cmd:"" help:"Discard the jobs of a queue, or its dead letters, or its history. Their failure tasks do not run."`
 	Undo      undoCmd      `cmd:"" help:"Resume the jobs of a purge or a bulk cancel. Without a number, list those removals."`
 	Release   releaseCmd   `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
 	Rm        rmCmd        `cmd:"" aliases:"delete" help:"Delete a queue with its jobs, consumers, dead letters and history."`

@@ -254,6 +254,17 @@ func TestAPurgeMustSayThatItSkipsFailureTasks(t *testing.T) {
 	})
 }
 
+func TestTheCancelOfAPurgedJobDoesNotSkipItsFailureTask(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.declareUndo(nil)
+		n.PublishJob("s.trip")
+		n.removeJobs(jsapi.BulkPurge, nil, nil)
+		n.WantError(n.sendJobCall("CANCEL", `{"seq":1}`), jsapi.CodeBadRequest, "undo removal 1 first")
+		n.wantUndo(1, 1)
+	})
+}
+
 func TestAnUndoOmitsAChildWhoseParentHasEnded(t *testing.T) {
 	t.Parallel()
 	forBothRemovals(t, func(_ *testing.T, n *node, action string) {

@@ -213,7 +213,11 @@ export class Manager {
     checkOptions(filter, action === "purge" ? [...known, "skipFailureTasks"] : [...known]);
     this.#checkDefined(action, filter, ["state", "task", "tenant"]);
     const { state, task, tenant } = toConditions(filter);
-    const options = { task, permanent: filter.permanent, skip_failure_tasks: filter.skipFailureTasks };
+    const { permanent = false, skipFailureTasks = false } = filter;
+    if (typeof permanent !== "boolean" || typeof skipFailureTasks !== "boolean") {
+      throw invalid("permanent and skipFailureTasks must be true or false");
+    }
+    const options = { task, permanent, skip_failure_tasks: skipFailureTasks };
     let removed = 0;
     for (const view of state === "dead" ? [undefined, "ended"] : [state ? undefined : "pending"]) {
       const pages = await this.search({ state, task, tenant, view });

@@ -365,6 +365,9 @@ async def _redrive(endpoint: Endpoint, conditions: Json, fields: dict[str, bool]
 
 
 async def _remove(endpoint: Endpoint, action: str, conditions: Json, options: Json) -> int:
+    for name, value in options.items():
+        if not isinstance(value, bool):
+            raise InvalidError(f"{name} must be True or False, not {value!r}")
     removed, state = 0, conditions.get("state", "")
     for view in {"": ["pending"], "dead": ["", "ended"]}.get(state, [""]):
         pages = await _search(endpoint, conditions | {"view": view})
