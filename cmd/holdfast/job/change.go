@@ -28,7 +28,7 @@ func (c *cancelCmd) Validate() error {
 		return err
 	}
 	if c.Removal != (natsclient.RemovalFlags{}) {
-		return errors.New("--everything and --permanent need --all; a cancel of single jobs or of a batch is always permanent")
+		return errors.New("--everything and --permanent need --all; the cancel of a job or a batch is always permanent")
 	}
 	return checkTarget(c.Queue, len(c.Jobs), c.Batch, &c.Lookup)
 }
