@@ -68,6 +68,12 @@ func TestNodeWithFixedPeersSaysWhomItCannotReach(t *testing.T) {
 	})
 }
 
+func TestFixedPeersThatDoNotVoteJoinToo(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 2, testcluster.Options{})
+	poll.For(t, "n2 to be ready", func() bool { return len(c.Running("n2").Readiness()) == 0 })
+}
+
 func TestUniqueIDsAreEnoughAfterDuplicateIDs(t *testing.T) {
 	t.Parallel()
 	c := testcluster.New(t, testcluster.Options{Gossip: true, Configure: func(cfg *node.Config) { cfg.NodeID = "vm" }}, threeIDs...)

@@ -309,7 +309,12 @@ func (q *Queue) remove(ctx context.Context, action string, f Filter) (removed in
 	searches := f.requests()
 	for i := range searches {
 		search := searches[i]
-		options := &removalOptions{Token: rand.Text(), Task: f.Task, Permanent: f.Permanent, SkipFailureTasks: f.SkipFailureTasks}
+		options := &removalOptions{
+			Token:            rand.Text(),
+			Task:             f.Task,
+			Permanent:        f.Permanent,
+			SkipFailureTasks: f.SkipFailureTasks,
+		}
 		switch f.State {
 		case "":
 			search.View = viewPending

@@ -62,7 +62,7 @@ func TestEachApprovalPaysOnlyItsOwnInvoice(t *testing.T) {
 	equal(t, c.Advance(ctx, time.Hour, handler), nil)
 	equal(t, must(mailed[1].Answer(ctx, true)), AnswerClosed)
 	equal(t, errors.Is(ref.RunNow(ctx), ErrRejected), true)
-	equal(t, errors.Is(ref.EndWait(ctx, mailed[1].Name), ErrRejected), true)
+	equal(t, errors.Is(ref.EndWait(ctx, "review"), ErrRejected), true)
 	equal(t, ref.EndWait(ctx, mailed[2].Name), nil)
 	equal(t, must(mailed[2].Answer(ctx, true)), AnswerClosed)
 	equal(t, c.Advance(ctx, time.Minute, handler), nil)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,18 +19,18 @@ import (
 func enqueueUntil(g gatewayTest, token string) (await, stop func()) {
 	client := value(holdfast.Connect(strings.Replace(g.url, "//", "//"+token+"@", 1)))(g.t)
 	task := holdfast.NewTask[int, int]("SHOP", "a")
-	ctx, cancel := context.WithCancel(g.t.Context())
+	var stopped atomic.Bool
 	var producers sync.WaitGroup
 	var direct, overHTTP atomic.Int64
 	producers.Go(func() {
-		for ; ctx.Err() == nil; direct.Add(1) {
+		for ; !stopped.Load() && g.t.Context().Err() == nil; direct.Add(1) {
 			if _, err := task.Enqueue(g.t.Context(), client, 1); err != nil {
 				g.t.Error(err)
 			}
 		}
 	})
 	producers.Go(func() {
-		for ; ctx.Err() == nil; overHTTP.Add(1) {
+		for ; !stopped.Load() && g.t.Context().Err() == nil; overHTTP.Add(1) {
 			g.expect("POST /tasks/a", "1", "202", "Authorization: Bearer "+token)
 		}
 	})
@@ -40,7 +39,7 @@ func enqueueUntil(g gatewayTest, token string) (await, stop func()) {
 		poll.For(g.t, "further jobs", func() bool { return direct.Load() > a+5 && overHTTP.Load() > b+5 })
 	}
 	return await, func() {
-		cancel()
+		stopped.Store(true)
 		producers.Wait()
 		client.Close()
 	}

@@ -37,6 +37,11 @@ func (l *smallLink) Flush(context.Context) error {
 
 type idleHub struct{ ports.Hub }
 
+type noLeafnodes struct{ ports.Receivers }
+
+func (noLeafnodes) LeafLimit(string) int { return 0 }
+
+func (idleHub) Receivers() ports.Receivers                         { return noLeafnodes{} }
 func (idleHub) Origins() ports.Origins                             { return nil }
 func (idleHub) Backlog(context.Context) (int, map[string][]string) { return 0, nil }
 

@@ -7,12 +7,10 @@ import (
 	"strings"
 )
 
-var (
-	// beforeStatus ends the text that precedes an HTTP status.
-	beforeStatus = regexp.MustCompile(
-		`(?i)(^|http(/[\d.]+)?|://\S+|status|code|error|exception|response|returned|responded|replied|answered|failed|got)` +
-			`( with)?[\W_]*$`)
-)
+// beforeStatus ends the text that precedes an HTTP status.
+var beforeStatus = regexp.MustCompile(
+	`(?i)(^|http(/[\d.]+)?|://\S+|status|code|error|exception|response|returned|responded|replied|answered|failed|got)` +
+		`( with)?[\W_]*$`)
 
 // isHTTPStatus reports whether the word text[start:end] ends in the status of a failed HTTP request. Unlike other numbers,
 // that describes the failure.

@@ -16,7 +16,8 @@ const undoPoll = 20 * time.Millisecond
 // SelectionOf returns the selection of a search, or nil if the search has other conditions too.
 func SelectionOf(search *jsapi.JobSearchRequest) *jsapi.JobSelection {
 	s := jsapi.JobSelection{Task: search.Task, Filter: search.Filter, Tenant: search.Tenant}
-	if search.Text != "" || search.JobListRequest != (jsapi.JobListRequest{Task: s.Task, Filter: s.Filter, Tenant: s.Tenant}) {
+	covered := jsapi.JobListRequest{Task: s.Task, Filter: s.Filter, Tenant: s.Tenant}
+	if search.Text != "" || search.JobListRequest != covered {
 		return nil
 	}
 	return &s
@@ -70,7 +71,8 @@ func (c Client) Removals(ctx context.Context, queue string, from uint64) (all []
 func (c Client) Undo(
 	ctx context.Context, queue string, numbers []uint64, progress func(resumed uint64),
 ) ([]jsapi.JobRemoval, error) {
-	reply, err := callStream[jsapi.JobUndoResponse](ctx, c, jsapi.VerbJobUndo, queue, jsapi.JobUndoRequest{Removals: numbers})
+	request := jsapi.JobUndoRequest{Removals: numbers}
+	reply, err := callStream[jsapi.JobUndoResponse](ctx, c, jsapi.VerbJobUndo, queue, request)
 	removals := reply.Removals
 	for err == nil && slices.ContainsFunc(removals, func(r jsapi.JobRemoval) bool { return r.Undoing }) {
 		select {

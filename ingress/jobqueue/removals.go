@@ -16,8 +16,8 @@ const openFor = 10 * time.Second
 // removals implements control.Removals. It keeps the jobs of purges and bulk cancels (package removal), so that an undo can
 // resume them.
 //
-//  1. Open finds or adds the removal of a JOB.BULK. Until Close, the batches are paused, so that no parent or waiter reacts to
-//     the end of a job before its own turn has come. A removal of the whole queue also holds the deliveries.
+//  1. Open finds or adds the removal of a JOB.BULK. Until Close, the batches are paused, so that no parent or waiter
+//     reacts to the end of a job before its own turn has come. A removal of the whole queue also holds the deliveries.
 //  2. Remove (removals_jobs.go) ends a job and its descendants, and passes them to keptJobs.
 //  3. A job leaves its removal in the envelope that makes it wrong to resume; see omit. An undo therefore needs no history.
 //  4. Undo (undo.go) resumes the rest. Otherwise they expire, or give way when space is short (removals_expiry.go).
@@ -114,7 +114,8 @@ func (r *removals) check(req *jsapi.JobBulkRequest, current *removal.Removal) *j
 	case current != nil && current.Undone:
 		problem = fmt.Sprintf("removal %d has been undone meanwhile: start a new one to remove the jobs", current.Number)
 	case current != nil && current.Action != req.Action:
-		problem = fmt.Sprintf(`the "token" belongs to removal %d, which is a %s: use a new one`, current.Number, current.Action)
+		problem = fmt.Sprintf(`the "token" belongs to removal %d, which is a %s: use a new one`,
+			current.Number, current.Action)
 	case skipsFailureTasks && !options.SkipFailureTasks && r.queue.failures.tasks.Any():
 		problem = "the queue has failure tasks, which a purge does not start: use cancel to start them, or purge with " +
 			"the option to skip failure tasks"

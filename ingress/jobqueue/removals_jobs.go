@@ -53,7 +53,7 @@ func (r *removals) Spares(m *record.Message, options *jsapi.RemovalOptions) bool
 }
 
 // Remove implements control.Removals.
-func (r *removals) Remove(current *removal.Removal, m *record.Message, withChildren bool) {
+func (r *removals) Remove(current *removal.Removal, m *record.Message, req *jsapi.JobBulkRequest) {
 	q := r.queue
 	current.Removed++
 	root := current.Root()
@@ -67,13 +67,13 @@ func (r *removals) Remove(current *removal.Removal, m *record.Message, withChild
 		r.keepSchedule(m, root)
 		q.planned.Remove(m.Seq)
 	case root == removal.Root(0, jsapi.BulkCancel): // nothing comes back, so its batches are cancelled for good
-		if withChildren {
+		if req.Children {
 			controlIndex{q}.CancelChildren(m.Seq)
 		}
 		q.late.drop(m.Seq)
 		q.cancelJob(m.Subject, m.Seq, endCause{})
 	default:
-		r.endJob(m, &job, endCause{removal: root, withChildren: withChildren && q.batches.set.HasBatches()})
+		r.endJob(m, &job, endCause{removal: root, withChildren: req.Children && q.batches.set.HasBatches()})
 	}
 }
 
@@ -96,13 +96,11 @@ func (r *removals) IsDead(m *record.Message) bool {
 // endJob ends a job for why.removal, and keeps it if an undo may resume it.
 func (r *removals) endJob(m *record.Message, job *jobs.Job, why endCause) {
 	q := r.queue
-	holder := q.consumerWithLease(m.Subject, m.Seq)
-	running := holder != nil && holder.scheduler.Running(m.Seq)
 	if current := r.store.Keeper(why.removal); current != nil {
 		if omission := r.whyNotKept(m, job); omission != "" {
 			current.Omit(omission)
 		} else {
-			why.keptFor, why.entry = why.removal, r.entryOf(m, job, running)
+			why.keptFor, why.entry = why.removal, r.entryOf(m, job)
 		}
 	}
 	if job.Unique != (jobs.Name{}) {
@@ -112,8 +110,13 @@ func (r *removals) endJob(m *record.Message, job *jobs.Job, why endCause) {
 		q.cancelJob(m.Subject, m.Seq, why)
 		return
 	}
-	why.state, why.removed, why.unrecorded = jsapi.JobCancelled, true, !running
+	why.state, why.removed, why.unrecorded = jsapi.JobCancelled, true, !r.isRunning(m)
 	q.endJob(m.Seq, why)
+}
+
+func (r *removals) isRunning(m *record.Message) bool {
+	holder := r.queue.consumerWithLease(m.Subject, m.Seq)
+	return holder != nil && holder.scheduler.Running(m.Seq)
 }
 
 func (r *removals) whyNotKept(m *record.Message, job *jobs.Job) jsapi.Omission {
@@ -135,7 +138,7 @@ func (r *removals) outlastsName(m *record.Message) bool {
 }
 
 // entryOf describes the state in which a stored job continues after an undo.
-func (r *removals) entryOf(m *record.Message, job *jobs.Job, running bool) *kept.Job {
+func (r *removals) entryOf(m *record.Message, job *jobs.Job) *kept.Job {
 	q, now := r.queue, r.queue.now()
 	entry := &kept.Job{Due: q.debounceRows().Due(job)}
 	entry.Errors, entry.Progress = q.history.Notes(m.Seq)
@@ -156,11 +159,11 @@ func (r *removals) entryOf(m *record.Message, job *jobs.Job, running bool) *kept
 			entry.Due = due
 		}
 	}
-	if running {
+	if r.isRunning(m) {
 		entry.Interrupted = true
 		entry.Attempts -= min(entry.Attempts, 1)
 	}
-	if running || q.journals.Due(m.Seq) != 0 || q.steps.Due(m.Seq) > now {
+	if entry.Interrupted || q.journals.Due(m.Seq) != 0 || q.steps.Due(m.Seq) > now {
 		entry.Due = 0
 	}
 	return entry

@@ -45,7 +45,8 @@ func (r *removals) checkUndo(numbers []uint64) (problem string) {
 		case number == 0 || number > r.store.Last:
 			return fmt.Sprintf("the queue has no removal %d; list its removals to find the number", number)
 		case r.store.Get(number) == nil:
-			return fmt.Sprintf("removal %d has expired, was permanent, or was followed by a permanent purge of everything", number)
+			return fmt.Sprintf("removal %d has expired, was permanent, or was followed by a permanent purge of everything",
+				number)
 		case len(r.store.Undoing) > 0 && !slices.Contains(r.store.Undoing, number):
 			return fmt.Sprintf("removal %d is being undone; try again when that has finished", r.store.Undoing[0])
 		}
@@ -56,9 +57,10 @@ func (r *removals) checkUndo(numbers []uint64) (problem string) {
 	return ""
 }
 
-// undoOp is the running undo. It is planned once for each step, and resumes the jobs of all its removals in the order of their
-// sequences. Deliveries are held until the last step, and from the first job on the batches are paused. No job therefore sees
-// the failure of a job that is about to come back. Each step stores its position, from which the next leader continues.
+// undoOp is the running undo. It is planned once for each step, and resumes the jobs of all its removals in the order of
+// their sequences. Deliveries are held until the last step, and from the first job on the batches are paused. No job
+// therefore sees the failure of a job that is about to come back. Each step stores its position, from which the next leader
+// continues.
 type undoOp struct {
 	plan.OpBase
 	removals *removals

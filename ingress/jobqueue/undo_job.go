@@ -196,7 +196,8 @@ func (x *resumption) store(out *publish.Appender, from *removal.Removal) (size u
 	return size, nil
 }
 
-// withdrawFailureJob deletes the failure job that the cancel has started. It has not run, or the job would have been omitted.
+// withdrawFailureJob deletes the failure job that the cancel has started. It has not run, or the job would have been
+// omitted.
 func (x *resumption) withdrawFailureJob() {
 	q := x.queue
 	first := q.failures.links.FailureSeq(x.m.Seq)
@@ -213,7 +214,7 @@ func (x *resumption) withdrawFailureJob() {
 func (x *resumption) restoreProgress(next *record.Message) {
 	q := x.queue
 	q.history.SetNotes(next.Seq, x.entry.Errors, x.entry.Progress)
-	endsWait := x.job.Linked && !(x.entry.Waiting && len(x.entry.Steps) == 0) && len(q.batches.linksOf(next).After) > 0
+	endsWait := x.job.Linked && (!x.entry.Waiting || len(x.entry.Steps) > 0) && len(q.batches.linksOf(next).After) > 0
 	if !endsWait && x.entry.Attempts == 0 {
 		return
 	}

@@ -87,8 +87,8 @@ func (r *JobRows) Seek(from, to []byte) (key, value []byte, ok bool) {
 	return []byte(row.key[len(r.prefix):]), row.value, true
 }
 
-// ReadAhead caches the first rows whose keys are a kind and a number from first to last. Until the first of them, or if there
-// is none, a Get of such a key then needs no read.
+// ReadAhead caches the first rows whose keys are a kind and a number from first to last. Until the first of them, or if
+// there is none, a Get of such a key then needs no read.
 func (r *JobRows) ReadAhead(kind byte, first, last uint64) {
 	r.Seek(binary.BigEndian.AppendUint64([]byte{kind}, first), binary.BigEndian.AppendUint64([]byte{kind}, last+1))
 }

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -15,6 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/host/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Intervals and bounds of the loops that change the membership.
@@ -269,4 +272,23 @@ func (v *View) Applied() (sum uint64) {
 		sum += g.Status().Applied
 	}
 	return sum
+}
+
+// AdmitPeers registers the nodes of --peers other than the founders. Without gossip, only a registered node can announce
+// its replicas.
+func (v *View) AdmitPeers(ctx context.Context, founders []string) error {
+	for id, addr := range v.cfg.FixedPeers {
+		key := replication.NodeKey(id)
+		if _, registered := v.Meta.Get(key); registered || slices.Contains(founders, id) {
+			continue
+		}
+		value, err := json.Marshal(replication.NodeRow{ID: id, Raft: addr})
+		if err == nil {
+			err = v.Meta.Write(ctx, []record.MetaCond{{Key: key}}, []record.MetaWrite{{Key: key, Value: value}})
+		}
+		if err != nil && !errors.Is(err, record.ErrConflict) {
+			return err
+		}
+	}
+	return nil
 }

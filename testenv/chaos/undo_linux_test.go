@@ -222,7 +222,7 @@ func BenchmarkRemovals(b *testing.B) {
 				})
 			})
 			go func() {
-				for ; b.Context().Err() == nil; time.Sleep(50 * time.Millisecond) {
+				for tick := time.Tick(50 * time.Millisecond); b.Context().Err() == nil; <-tick {
 					began := time.Now()
 					_, _ = other.Enqueue(b.Context(), s.client, "") // a failure takes long
 					slowest.Store(max(slowest.Load(), time.Since(began).Milliseconds()))

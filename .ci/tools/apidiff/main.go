@@ -35,9 +35,15 @@ var promised = []struct{ released, current, changes string }{
 // announced has the incompatible changes for which the changelog has an upgrade step, by package. Empty it after a release.
 var announced = map[string][]string{
 	"clients/go": {
-		"(*Queue).ConfigureBursts: removed", "(*Queue).ConfigureHistory: removed", "(*Queue).SchedulesWithTenants: removed",
-		"(*Queue).SetTenantMaxJobs: removed", "BurstSettings: removed", "HistorySettings: removed", "TenantSchedule: removed",
-		"Failure.Succeeded: removed", "UseNoAttempt: removed",
+		"(*Queue).ConfigureBursts: removed",
+		"(*Queue).ConfigureHistory: removed",
+		"(*Queue).SchedulesWithTenants: removed",
+		"(*Queue).SetTenantMaxJobs: removed",
+		"BurstSettings: removed",
+		"HistorySettings: removed",
+		"TenantSchedule: removed",
+		"Failure.Succeeded: removed",
+		"UseNoAttempt: removed",
 	},
 	"node/config": {"Config.NATSURL: removed"},
 }
@@ -104,7 +110,9 @@ func parseDeclarations(fset *token.FileSet, name string, src []byte) (*ast.File,
 	}
 	for _, decl := range file.Decls {
 		if f, ok := decl.(*ast.FuncDecl); ok && f.Body != nil {
-			f.Body.List = []ast.Stmt{&ast.ForStmt{For: f.Body.Pos(), Body: &ast.BlockStmt{Lbrace: f.Body.Pos(), Rbrace: f.Body.Pos()}}}
+			f.Body.List = []ast.Stmt{
+				&ast.ForStmt{For: f.Body.Pos(), Body: &ast.BlockStmt{Lbrace: f.Body.Pos(), Rbrace: f.Body.Pos()}},
+			}
 		}
 	}
 	return file, nil

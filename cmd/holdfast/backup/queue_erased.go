@@ -39,6 +39,7 @@ func (c *QueueCmd) requestErasures(ctx context.Context, q *foundQueue) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
+	//nolint:bodyclose // readRestoreReply closes it
 	resp, err := c.Client.SendBody(ctx, http.MethodPost, c.Client.Admin, "/restore-queue/erasures", bytes.NewReader(body))
 	if err != nil {
 		return nil, err

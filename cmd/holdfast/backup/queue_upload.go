@@ -205,6 +205,7 @@ func (u *queueUpload) post(ctx context.Context, step *move.RestoreStep) (reply m
 	}
 	ctx, cancel := context.WithTimeout(ctx, u.client.Timeout)
 	defer cancel()
+	//nolint:bodyclose // readRestoreReply closes it
 	resp, err := u.client.SendBody(ctx, http.MethodPost, u.client.Admin, "/restore-queue", &body)
 	switch {
 	case err != nil && len(u.queue.Earlier) > 0: // the node has replied before, and may be restarting

@@ -16,6 +16,8 @@ import (
 
 // bulkResult is the result of run --all and cancel --all.
 type bulkResult struct {
+	natsclient.Removed
+
 	Matched uint64 `json:"matched"`
 	Changed uint64 `json:"changed"`
 	Skipped uint64 `json:"skipped"`
@@ -25,8 +27,6 @@ type bulkResult struct {
 	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
 	// Alive are the jobs that stay in the queue, because they did not match at the moment of the change.
 	Alive []uint64 `json:"alive,omitempty"`
-
-	natsclient.Removed
 
 	repeated bool // a request was sent twice
 }
@@ -60,18 +60,9 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 	repeated, search, action := q.WaitForLeaders(), b.request(tenant), req.Action
 	req.State, req.View = search.State, search.View
 	req.In = b.In
-	seqs, err := q.selectJobs(ctx, search, &req)
+	seqs, err := b.selectAll(ctx, q, search, &req)
 	if err != nil {
 		return err
-	}
-	if req.Removal != nil && req.Removal.Everything && b.State == nil && search.Text == "" {
-		schedules := search
-		schedules.State = jsapi.JobSchedule
-		found, err := q.Jobs.SearchAll(ctx, q.name, schedules)
-		if err != nil {
-			return err
-		}
-		seqs = slices.Sorted(slices.Values(append(seqs, found...)))
 	}
 	req.Seqs = seqs
 	result := &bulkResult{Matched: uint64(len(seqs))}
@@ -101,6 +92,19 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 	}
 	result.repeated = repeated.Load()
 	return q.reportBulk(ctx, search, &req, result)
+}
+
+// selectAll returns the selected jobs, and with --everything also the schedules.
+func (b *bulkFlags) selectAll(
+	ctx context.Context, q *queue, search jsapi.JobSearchRequest, req *jsapi.JobBulkRequest,
+) ([]uint64, error) {
+	seqs, err := q.selectJobs(ctx, search, req)
+	if err != nil || req.Removal == nil || !req.Removal.Everything || b.State != nil || search.Text != "" {
+		return seqs, err
+	}
+	search.State = jsapi.JobSchedule
+	schedules, err := q.Jobs.SearchAll(ctx, q.name, search)
+	return slices.Sorted(slices.Values(append(seqs, schedules...))), err
 }
 
 // reportBulk prints the result. After a cancel of retrying jobs, that includes those whose retry was due or running.

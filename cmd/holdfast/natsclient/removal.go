@@ -20,7 +20,9 @@ type RemovalFlags struct {
 
 // Options returns the options of a removal. search is nil if its jobs are named by their sequences.
 func (f RemovalFlags) Options(search *jsapi.JobSearchRequest) *jsapi.RemovalOptions {
-	options := &jsapi.RemovalOptions{Permanent: f.Permanent, Everything: f.Everything || search == nil, SkipFailureTasks: true}
+	options := &jsapi.RemovalOptions{
+		Permanent: f.Permanent, Everything: f.Everything || search == nil, SkipFailureTasks: true,
+	}
 	if search != nil {
 		options.Selection = jobclient.SelectionOf(search)
 	}
@@ -36,9 +38,9 @@ type effects struct {
 	parents                   []uint64 // that stay in the queue
 }
 
-// DescribeRemoval returns the words that complete "cancel 3 jobs" or "purge 3 jobs" in a prompt. They count the failure tasks
-// that would start, and the parents that would see a failed child, because an undo cannot take back what those do. The
-// sequences of the request are sorted.
+// DescribeRemoval returns the words that complete "cancel 3 jobs" or "purge 3 jobs" in a prompt. They count the failure
+// tasks that would start, and the parents that would see a failed child, because an undo cannot take back what those do.
+// The sequences of the request are sorted.
 func (c *Client) DescribeRemoval(ctx context.Context, queue string, req *jsapi.JobBulkRequest) (text string, _ error) {
 	e, err := c.inspect(ctx, queue, req)
 	if err != nil {

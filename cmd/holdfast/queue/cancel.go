@@ -19,7 +19,9 @@ func (k *cancelCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		result := &removed{Stream: stream.Config.Name}
-		jobs := &jobRemoval{client: c, result: result, action: jsapi.BulkCancel, flags: k.Removal, children: k.Children, force: k.Force}
+		jobs := &jobRemoval{
+			client: c, result: result, action: jsapi.BulkCancel, flags: k.Removal, children: k.Children, force: k.Force,
+		}
 		switch {
 		case k.Dead && k.Filter == nil:
 			result.Count, err = k.removeLetters(ctx, c, stream)

@@ -65,7 +65,7 @@ func (r *rmCmd) checkUnused(ctx context.Context, c *client, stream *jsapi.Stream
 	}
 	var reasons []string
 	if jobs > 0 {
-		reasons = append(reasons, fmt.Sprintf(`It has %s, and a delete cannot be undone. Use "%s", which can be undone.`,
+		reasons = append(reasons, fmt.Sprintf("It has %s, and a delete cannot be undone. Use %q, which can be undone.",
 			count(jobs, "job"), c.CommandLine("holdfast", "queue", "purge", name)))
 	}
 	if connected := uint64(len(workers.Workers) + workers.Omitted); connected > 0 {

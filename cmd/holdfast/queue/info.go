@@ -314,6 +314,11 @@ func (s *summary) describe(w io.Writer) {
 	if cfg.AllowAtomic {
 		line(w, "Atomic publish\tallowed")
 	}
+	s.describeCompanions(w)
+}
+
+func (s *summary) describeCompanions(w io.Writer) {
+	cfg := s.Config
 	if s.DeadLetter == "" {
 		line(w, "Dead letters\t%s", unpaired(cfg))
 	} else {

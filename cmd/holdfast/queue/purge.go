@@ -14,11 +14,12 @@ import (
 
 // removed is the result of cancel and purge.
 type removed struct {
+	natsclient.Removed
+
 	Stream string `json:"stream"`
 	// Count includes Schedules.
 	Count     uint64 `json:"removed"`
 	Schedules uint64 `json:"schedules,omitempty"`
-	natsclient.Removed
 }
 
 // Run removes the jobs, the dead letters or the records of a queue.
@@ -29,10 +30,13 @@ func (k *purgeCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		result := &removed{Stream: stream.Config.Name}
-		if k.Dead || k.History || (k.Filter == nil && k.Removal == natsclient.RemovalFlags{Everything: true, Permanent: true}) {
+		resets := k.Filter == nil && k.Removal.Everything && k.Removal.Permanent
+		if k.Dead || k.History || resets {
 			result.Count, err = k.purgeStream(ctx, c, stream)
 		} else {
-			jobs := &jobRemoval{client: c, result: result, action: jsapi.BulkPurge, flags: k.Removal, children: true, force: k.Force}
+			jobs := &jobRemoval{
+				client: c, result: result, action: jsapi.BulkPurge, flags: k.Removal, children: true, force: k.Force,
+			}
 			err = jobs.removeMatches(ctx, orZero(k.Filter))
 		}
 		if err != nil {

@@ -135,8 +135,8 @@ func (u *undoCmd) undo(ctx context.Context, c *client, numbers []uint64) error {
 func describeUndo(w io.Writer, removals []jsapi.JobRemoval) {
 	for i := range removals {
 		r := &removals[i]
-		line(w, "Removal %d (%s) had %s. Resumed %d.", r.Number, nameOf(r), jobsAndSchedules(r.Removed-r.Schedules, r.Schedules),
-			r.Resumed)
+		line(w, "Removal %d (%s) had %s. Resumed %d.", r.Number, nameOf(r),
+			jobsAndSchedules(r.Removed-r.Schedules, r.Schedules), r.Resumed)
 		for _, why := range slices.Sorted(maps.Keys(r.Omitted)) {
 			line(w, "  Omitted %d: %s.", r.Omitted[why], why.Explain())
 		}

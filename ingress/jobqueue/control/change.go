@@ -48,8 +48,12 @@ func (o *cancelOp) Plan(p *plan.Planner) uint64 {
 		o.err = cmp.Or(q.checkDeletable(), o.err)
 	}
 	if o.err == nil && m == nil && o.info.Purged && o.info.FailureTask != "" {
-		o.err = badRequest("job %d is purged, so a cancel cannot start its failure task %q: undo removal %d first, or erase the job",
-			o.info.Seq, o.info.FailureTask, o.info.Removal)
+		o.err = badRequest(
+			"job %d is purged, so a cancel cannot start its failure task %q: undo removal %d first, or erase the job",
+			o.info.Seq,
+			o.info.FailureTask,
+			o.info.Removal,
+		)
 	}
 	if o.err != nil {
 		return q.env.History.DependsOn()

@@ -25,7 +25,7 @@ type Removals interface {
 	// ReadAhead speeds up the removal of the jobs between two sequences.
 	ReadAhead(first, last uint64)
 	// Remove removes a job or a schedule.
-	Remove(current *removal.Removal, m *record.Message, withChildren bool)
+	Remove(current *removal.Removal, m *record.Message, req *jsapi.JobBulkRequest)
 	// Undo starts to resume the jobs of some removals, unless it is doing that already.
 	Undo(numbers []uint64) ([]jsapi.JobRemoval, *jsapi.Error)
 
@@ -128,12 +128,12 @@ func (o *bulkOp) removeIfSelected(current *removal.Removal, s *plan.Stream, m *r
 		q.env.Index.DescribeRelatives(info, m)
 		step.UnfinishedChildren += childrenLeft(info)
 	}
-	q.env.Removals.Remove(current, m, o.req.Children)
+	q.env.Removals.Remove(current, m, &o.req)
 	step.Changed++
 }
 
-// mayRemove reports whether a job or a schedule still meets the conditions of a removal. Unless it is named, a dead job stays,
-// so that it gets its dead letter.
+// mayRemove reports whether a job or a schedule still meets the conditions of a removal. Unless it is named, a dead job
+// stays, so that it gets its dead letter.
 func (o *bulkOp) mayRemove(s *plan.Stream, m *record.Message) bool {
 	q, req := o.queue, &o.req
 	isNamed := req.Removal.Everything || req.State != ""

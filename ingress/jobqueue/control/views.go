@@ -15,43 +15,38 @@ const maxSearchedTenants = 20_000
 
 // checkView rejects an unknown view, and the fields that a view would ignore.
 func checkView(req *jsapi.JobListRequest) *jsapi.Error {
-	accepted := jsapi.JobListRequest{View: req.View, Tenant: req.Tenant, Limit: req.Limit, Data: req.Data}
+	accepted := jsapi.JobListRequest{View: req.View}
+	var isValid bool
+	var rule string
 	switch req.View {
 	case "", jsapi.JobViewRetrying, jsapi.JobViewFailing, viewPending, jsapi.JobViewAsks:
+		return nil
 	case viewEnded:
-		if !req.State.Final() || req.Batch+req.After != "" {
-			return badRequest(`the view "ended" needs the "state" done, dead or cancelled, and takes no batch`)
-		}
+		isValid = req.State.Final() && req.Batch+req.After == ""
+		rule = `needs the "state" done, dead or cancelled, and takes no batch`
 	case jsapi.JobViewCounts, viewSummary:
-		if *req != (jsapi.JobListRequest{View: req.View}) {
-			return badRequest(`the view %q accepts no other field`, req.View)
-		}
+		isValid, rule = *req == accepted, `accepts no other field`
 	case jsapi.JobViewNext:
-		if *req != accepted {
-			return badRequest(`the view "next" accepts only "tenant", "limit" and "data"`)
-		}
+		accepted.Tenant, accepted.Limit, accepted.Data = req.Tenant, req.Limit, req.Data
+		isValid, rule = *req == accepted, `accepts only "tenant", "limit" and "data"`
 	case jsapi.JobViewID:
-		accepted.ID = req.ID
-		if *req != accepted || req.ID == "" {
-			return badRequest(`the view "id" needs "id", and otherwise accepts only "tenant", "limit" and "data"`)
-		}
+		accepted.ID, accepted.Tenant, accepted.Limit, accepted.Data = req.ID, req.Tenant, req.Limit, req.Data
+		isValid = *req == accepted && req.ID != ""
+		rule = `needs "id", and otherwise accepts only "tenant", "limit" and "data"`
 	case jsapi.JobViewTenants:
-		if *req != (jsapi.JobListRequest{View: req.View, Tenant: req.Tenant, From: req.From, Limit: req.Limit}) {
-			return badRequest(`the view "tenants" accepts only "tenant", "from" and "limit"`)
-		}
+		accepted.Tenant, accepted.From, accepted.Limit = req.Tenant, req.From, req.Limit
+		isValid, rule = *req == accepted, `accepts only "tenant", "from" and "limit"`
 	case jsapi.JobViewRemovals:
-		if *req != (jsapi.JobListRequest{View: req.View, From: req.From, Limit: req.Limit}) {
-			return badRequest(`the view "removals" accepts only "from" and "limit"`)
-		}
+		accepted.From, accepted.Limit = req.From, req.Limit
+		isValid, rule = *req == accepted, `accepts only "from" and "limit"`
 	case viewRecords:
-		if req.State != "" {
-			return badRequest(`the view "records" takes no "state"`)
-		}
+		isValid, rule = req.State == "", `takes no "state"`
 	default:
-		return badRequest(
-			`invalid "view" %.64q: use pending, ended, summary, retrying, failing, asks, next, counts, id, tenants or removals`,
-			req.View,
-		)
+		return badRequest(`invalid "view" %.64q: use pending, ended, summary, retrying, failing, asks, next, counts, id, `+
+			`tenants or removals`, req.View)
+	}
+	if !isValid {
+		return badRequest("the view %q %s", req.View, rule)
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
 		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages) + len(r.Asks)
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |
-		r.RedrivenWith | r.KeptFor | r.UnfinishedChildren | r.HeldRuns | r.UnreadSeq
+		r.RedrivenWith | r.KeptFor | r.Removal | r.UnfinishedChildren | r.HeldRuns | r.UnreadSeq
 	return required && texts+lists == 0 && !hasFlag(r) && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
 		!hasDeadline(r) && r.Journal == nil && r.ClockOffset == 0
 }

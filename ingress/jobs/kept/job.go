@@ -10,6 +10,8 @@ const FirstRemoval = 1 << 62
 
 // Job describes a kept job.
 type Job struct {
+	Removed
+
 	Root uint64
 	// Due is when the job may run, or 0 if its saved state decides that. For a schedule, it is the next firing.
 	Due int64
@@ -20,14 +22,13 @@ type Job struct {
 	Resumed bool
 	Entries int
 
-	// The other fields are only stored from feature level 17.
+	// Removed and the other fields are only stored from feature level 17.
 
 	// Published is the time of its message, and Size the message's size.
 	Published int64
 	Size      uint64
 	// Names are its ID and its unique name, as far as NameHolder finds the job by them.
 	Names []jobs.Name
-	Removed
 }
 
 // Removed is what only the job of a removal keeps, because it continues exactly where it was.

@@ -190,7 +190,8 @@ func (s *Store) ScanTenant(tenant jobs.Name, from []byte, visit func(seq uint64)
 
 // NextRemoved returns the first job at or after a root and a sequence whose root is a removal below end, or zeros.
 func (s *Store) NextRemoved(fromRoot, fromSeq, end uint64) (root, seq uint64) {
-	key, _, ok := s.rows.Seek(rowKey(rowkind.KeptMember, max(fromRoot, FirstRemoval), fromSeq), rowKey(rowkind.KeptMember, end))
+	from := rowKey(rowkind.KeptMember, max(fromRoot, FirstRemoval), fromSeq)
+	key, _, ok := s.rows.Seek(from, rowKey(rowkind.KeptMember, end))
 	if !ok {
 		return 0, 0
 	}

@@ -55,7 +55,8 @@ func (r *Removal) Omit(why jsapi.Omission) {
 
 // State is the value of the row that all removals share.
 type State struct {
-	// Last is the number of the newest removal. The removals up to Dropped keep no jobs, and those up to Deleted have no row.
+	// Last is the number of the newest removal. The removals up to Dropped keep no jobs, and those up to Deleted have no
+	// row.
 	Last    uint64 `json:"last"`
 	Dropped uint64 `json:"dropped,omitempty"`
 	Deleted uint64 `json:"deleted,omitempty"`

@@ -1,6 +1,7 @@
 package unset_test
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func TestOmit(t *testing.T) {
 		`{"a":1|,"b":2}`:                 `{"a":1|,"b":2}`,
 		"columns|of|text, and not JSON.": "columns|of|text, and not JSON.",
 	} {
-		if got := unset.Omit(marked(value)); string(got) != string(marked(want)) {
+		if got := unset.Omit(marked(value)); !bytes.Equal(got, marked(want)) {
 			t.Errorf("Omit(%q) = %q, want %q", value, got, want)
 		}
 	}
@@ -30,7 +31,7 @@ func TestOmitInStepsKeepsSignals(t *testing.T) {
 		others = step + "\n2\t" + `{"kind":"signal","name":"b","state":"done"}` + "\t" + `{|"c":2|}` + "\n"
 	)
 	got := unset.OmitInSteps(marked(step + "\t" + `{"a":1|,"b":2|}` + "\n" + others))
-	if want := marked(step + "\t" + `{"a":1}` + "\n" + others); string(got) != string(want) {
+	if want := marked(step + "\t" + `{"a":1}` + "\n" + others); !bytes.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -110,8 +110,8 @@ func (o *Op) continueInterval(old *record.Message, pattern cron.Pattern, now int
 	o.header = WithFirstFiring(o.header, next)
 }
 
-// WithFirstFiring returns the header block of a schedule that is stored again, and first fires at a time. If that has passed,
-// the schedule makes up one firing. The time 0 leaves the first firing to its pattern.
+// WithFirstFiring returns the header block of a schedule that is stored again, and first fires at a time. If that has
+// passed, the schedule makes up one firing. The time 0 leaves the first firing to its pattern.
 func WithFirstFiring(header []byte, at int64) []byte {
 	if at == noFiring {
 		return jsapi.HeaderRemove(header, hdrScheduleFirst)

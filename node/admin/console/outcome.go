@@ -14,6 +14,9 @@ const maxOutcomeWarnings = 32
 
 // outcome has the counts of an action, and names the work that it has left undone.
 type outcome struct {
+	// Verdict is what the worker has made of an answer.
+	jobclient.Verdict
+
 	Purged   uint64 `json:"purged"`
 	Redriven uint64 `json:"redriven"`
 	Skipped  uint64 `json:"skipped"`
@@ -39,8 +42,6 @@ type outcome struct {
 	// Removal is that of a purge, a bulk cancel or an undo. FailureJobs counts the failure jobs that have stayed.
 	Removal     *removal `json:"removal,omitempty"`
 	FailureJobs uint64   `json:"failure_jobs,omitempty"`
-	// Verdict is what the worker has made of an answer.
-	jobclient.Verdict
 }
 
 // choice is a jsapi.RedriveChoice.

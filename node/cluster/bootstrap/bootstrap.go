@@ -250,6 +250,9 @@ func (b *Bootstrapper) createCluster(ctx context.Context, voters []replication.F
 	if _, ok := b.meta.Get(key); err != nil && !ok {
 		return err
 	}
+	if err := b.view.AdmitPeers(ctx, ids); err != nil {
+		return err
+	}
 	if err := b.awaitGroupLeaders(ctx); err != nil {
 		return err
 	}

@@ -244,7 +244,7 @@ func (c *Controller) finishRestore(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
-	err := c.admitPeers(ctx)
+	err := c.view.AdmitPeers(ctx, []string{c.cfg.NodeID})
 	if err == nil && c.view.RestoreObstacle() == "" {
 		err = c.meta.Write(ctx, []record.MetaCond{{Key: row.Key, Version: row.Version}}, []record.MetaWrite{{Key: row.Key}})
 		if err == nil {
@@ -254,22 +254,4 @@ func (c *Controller) finishRestore(ctx context.Context) {
 	if err != nil {
 		c.log.Debug("cannot open the restored cluster yet", zap.Error(err))
 	}
-}
-
-// admitPeers registers the nodes of --peers. Without gossip, only a registered node can announce its replicas.
-func (c *Controller) admitPeers(ctx context.Context) error {
-	for id, addr := range c.cfg.FixedPeers {
-		key := replication.NodeKey(id)
-		if _, registered := c.meta.Get(key); registered || id == c.cfg.NodeID {
-			continue
-		}
-		value, err := json.Marshal(replication.NodeRow{ID: id, Raft: addr})
-		if err == nil {
-			err = c.meta.Write(ctx, []record.MetaCond{{Key: key}}, []record.MetaWrite{{Key: key, Value: value}})
-		}
-		if err != nil && !errors.Is(err, record.ErrConflict) {
-			return err
-		}
-	}
-	return nil
 }

@@ -21,7 +21,10 @@ func fixStopwatch(source []byte) ([]byte, error) {
 	)
 	faulty := []byte(deadline + between + stopwatch)
 	if n := bytes.Count(source, faulty); n != 1 {
-		return nil, fmt.Errorf("found the late stopwatch %d times, want once; if nats.go has fixed it, delete fixStopwatch", n)
+		return nil, fmt.Errorf(
+			"found the late stopwatch %d times, want once; if nats.go has fixed it, delete fixStopwatch",
+			n,
+		)
 	}
 	return bytes.Replace(source, faulty, []byte(stopwatch+deadline+between), 1), nil
 }
