@@ -82,8 +82,8 @@ func TestLinesThatAreNotTheJobsAreRejected(t *testing.T) {
 		"{}\r{}\r":           "line 1 has carriage returns",
 		"title\n{}\n":        "line 1 is not valid JSON",
 		"{\n  \"a\": 1\n}\n": "line 1 is not valid JSON",
-		"\n[\n  1\n]\n":      "line 2 is not valid JSON",
-		"[1,\n2]\n":          "line 1 is not valid JSON",
+		"\n[\n  1\n]\n":      "line 2 begins a JSON array",
+		"[1,\n2]\n":          "line 1 begins a JSON array",
 		"{'a': 1}\n":         "line 1 is not valid JSON",
 	} {
 		if _, got := j.pipe(shell.ExitFailed, input, "add", "Q", "a", "--lines"); !strings.Contains(got, want) {

@@ -70,6 +70,7 @@ func TestStatus(t *testing.T) {
 		"0      follower   n2      3     10      9        11    n1 n2 n3(non-voter)\n" +
 		"1      candidate  -       7     0       0        0     -\n" +
 		"\nReachable nodes: 2 of 2.\nNo more nodes may fail.\n" +
+		"No archiver reports to the nodes, so the newest moments may not be restorable.\n" +
 		"The node at " + addr + " does not serve: group 1 has no leader.\n"
 	if diff := cmp.Diff(want, out); diff != "" || code != shell.ExitOK {
 		t.Errorf("code %d, %s (-want +got):\n%s", code, errs, diff)

@@ -78,6 +78,7 @@ func TestStatusNamesFullDisks(t *testing.T) {
 	want := "\nn1 is low on disk space, so these groups reject publishes: 1.\n" +
 		"n2 is low on disk space, and would reject publishes as a leader.\n" +
 		"A group also rejects publishes while a majority of its voters is low on disk space.\n" +
+		"No archiver reports to the nodes, so the newest moments may not be restorable.\n" +
 		"The node at " + addr + " serves, but has a problem: low disk space in /data.\n"
 	if code, out, errs := try(t, "cluster", "status", "--admin", addr); code != shell.ExitOK || !strings.HasSuffix(out, want) {
 		t.Errorf("code %d, %s\n%s\nwant:%s", code, errs, out, want)
