@@ -151,7 +151,7 @@ test("unless a workflow keeps its children, any end cancels all descendants, als
   const endings: Record<string, (job: Job) => unknown> = {
     death: (job) => job.step("pay", fail),
     success: () => 1,
-    purge: (job) => job.waitFor("never"),
+    cancel: (job) => job.waitFor("never"),
   };
   for (const [name, ending] of Object.entries(endings)) {
     for (const children of ["cancel", "keep", undefined] as const) {
@@ -164,9 +164,9 @@ test("unless a workflow keeps its children, any end cancels all descendants, als
       };
       await start(handler, { children });
       await jobs.advance("3h").catch(() => {});
-      await queue.purge({ task: "w" });
+      await queue.cancel({ task: "w" }); // a caller's cancel ends kept children too
       await jobs.drain();
-      assert.equal(ran.length, children === "keep" ? 2 : 0, `${name}, ${children}`);
+      assert.equal(ran.length, children === "keep" && name !== "cancel" ? 2 : 0, `${name}, ${children}`);
     }
   }
 });
@@ -179,7 +179,7 @@ test("a job that began without the rule cancels its children only with the optio
     await jobs.advance("1s");
     deploy(handler, { children });
     await jobs.advance("2m");
-    await queue.purge({ task: "w" });
+    await queue.job({ seq: 1 }).erase();
     assert.equal((await queue.job({ seq: 2 }).info()).state, children ? "cancelled" : "ready");
   }
 });
@@ -194,7 +194,7 @@ test("the failure job waits until a cancelled child has stopped", async () => {
   await deploy((job) => job.map("parcels", ship, [0])).enqueue(0);
   const draining = jobs.drain();
   await started.opened;
-  await queue.purge({ task: "w" });
+  await queue.cancel({ task: "w" });
   const second = jobs.drain();
   assert.equal((await queue.job({ seq: 3 }).info()).heldBy, "children");
   packed.open();
