@@ -43,16 +43,22 @@ func (q *queue) find(ctx context.Context, name string, flags *lookupFlags) (*jsa
 			return nil, err
 		}
 	}
-	if errors.Is(err, errLeft) || (err == nil && job.State == jsapi.JobCancelled && !q.showsRecords) {
-		if latest := q.Jobs.FindRedriven(ctx, q.name, &jsapi.JobInfo{Seq: seq, State: jsapi.JobCancelled}); latest != nil {
-			natsclient.Line(q.Stderr, "Job %d has continued as job %d.", seq, latest.Seq)
-			job, err = latest, nil
-		}
+	if latest := q.findResumed(ctx, seq, job, err); latest != nil {
+		natsclient.Line(q.Stderr, "Job %d has continued as job %d.", seq, latest.Seq)
+		job, err = latest, nil
 	}
 	if err == nil && flags.Tenant != "" && job.Tenant != string(flags.Tenant) {
 		return nil, fmt.Errorf("job %d does not belong to the tenant %q", seq, flags.Tenant)
 	}
 	return job, err
+}
+
+// findResumed takes a result of findSeq, and returns the job that an undo or a redrive has made of it, or nil.
+func (q *queue) findResumed(ctx context.Context, seq uint64, job *jsapi.JobInfo, err error) *jsapi.JobInfo {
+	if errors.Is(err, errLeft) || (err == nil && job.State == jsapi.JobCancelled && !q.showsRecords) {
+		return q.Jobs.FindRedriven(ctx, q.name, &jsapi.JobInfo{Seq: seq, State: jsapi.JobCancelled})
+	}
+	return nil
 }
 
 // findSeq asks the server for a job, and then searches the dead letters, which outlive the records.
