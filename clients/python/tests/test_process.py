@@ -108,4 +108,4 @@ assert not names & sys.modules.keys(), names & sys.modules.keys()
 queue.worker()  # a deploy may replace the files while it runs
 assert names - sys.modules.keys() == {"http.server"}, names - sys.modules.keys()
 """
-    subprocess.run([sys.executable, "-c", code], check=True)
+    subprocess.run([sys.executable, "-c", code], env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}, check=True)
