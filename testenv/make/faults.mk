@@ -6,8 +6,8 @@ chaos: ## real processes under every kind of fault, histories judged (SEED= MINU
 chaos-jobs: ## the same with job queues and the Go library's steps, under kills, power cuts and partitions (SEED= MINUTES=)
 	$(MAKE) chaos ARGS="--jobs --library --nemesis kill,kill-all,power,power-all,part,part-kill --must-run all $(ARGS)"
 
-undo: ## purge and cancel a busy queue on three nodes and undo that, through kills (BENCH=1 measures a million jobs)
-	SOAK=1 go test -vet=off -count=1 -v -timeout 30m $(if $(BENCH),-run ^$$ -bench Removals -benchtime 1x,-run OneUndo) ./testenv/chaos
+undo: ## purge and cancel a busy queue on three nodes and undo that, through kills (MEASURE=1 measures a million jobs)
+	SOAK=1 go test -vet=off -count=1 -v -timeout 30m $(if $(MEASURE),-run ^$$ -bench Removals -benchtime 1x,-run OneUndo) ./testenv/chaos
 
 many-tenants: ## 10,000 tenants with their own limits on three nodes, through kills, a move, live changes and an erase
 	MANY_TENANTS=1 $(MAKE) libraries LANGUAGES=go RUN=ManyTenants ARGS="-v $(ARGS)"
