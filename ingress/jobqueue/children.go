@@ -33,18 +33,22 @@ func (q *Queue) checkParent(parent *jobs.Lease) *jsapi.Error {
 		"belongs to another tenant; only the job's current run can publish its children", parent.Seq, jsapi.HdrJobParent))
 }
 
-// AdaptChild gives the child of a workflow its parent's priority, and rejects one that would wait for its parent's key. An
-// ordinary job may publish a child to run after it, so its children are left alone.
+// AdaptChild gives a child its parent's labels. It gives the child of a workflow its parent's priority too, and rejects one
+// that would wait for its parent's key. An ordinary job may publish a child to run after it.
 func (c members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error) {
 	q := c.queue
-	if q.journals.Empty() || jobs.HeaderValue(header, jsapi.HdrJobParent) == nil {
+	if jobs.HeaderValue(header, jsapi.HdrJobParent) == nil {
 		return header, nil
 	}
 	lease := c.linkReader.Read(subject, header).Parent
-	if lease == nil || !q.leaseIsValid(lease) || q.journals.Entries(lease.Seq) == 0 {
+	if lease == nil || !q.leaseIsValid(lease) {
 		return header, nil
 	}
 	parent := q.readJob(lease.Seq)
+	header, err := jobs.InheritLabels(header, parent.Labels)
+	if err != nil || q.journals.Entries(lease.Seq) == 0 {
+		return header, err
+	}
 	child, _ := q.rules.Read(&record.Message{Subject: subject, Header: header})
 	parentHoldsKey := child.Key == parent.Key || q.failures.links.KeyHolder(child.Key) == parent.Seq
 	if parentHoldsKey && child.Key != (jobs.Name{}) {

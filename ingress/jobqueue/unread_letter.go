@@ -77,7 +77,7 @@ func unreadLetterHeader(done *record.Message) []byte {
 func passesToUnreadLetter(name string) bool {
 	switch name {
 	case "holdfast-tenant", "holdfast-key", "holdfast-from-subject", "holdfast-priority", "holdfast-max-attempts",
-		"holdfast-backoff", "holdfast-timeout", "x-holdfast-scheduled-at",
+		"holdfast-backoff", "holdfast-timeout", "holdfast-labels", "x-holdfast-scheduled-at",
 		"x-holdfast-failure-task", "x-holdfast-failure-of":
 		return true
 	}

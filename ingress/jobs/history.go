@@ -74,6 +74,7 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	info.Timeout = cmp.Or(string(h.timeout), info.Timeout)
 	info.Batches, info.After = h.batchNames(), h.awaitedBatches()
 	info.OnFailure = string(h.onFailure)
+	info.Labels = jsapi.LabelsOf(h.labels)
 	if h.scheduledAt != nil && len(h.schedule) == 0 {
 		info.ScheduledAt = parseFiring(h.scheduledAt)
 	}

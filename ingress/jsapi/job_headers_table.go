@@ -15,6 +15,8 @@ const (
 	HdrJobUnique = "Holdfast-Unique"
 	// HdrJobTenant names the tenant, unless the queue takes it from the subject.
 	HdrJobTenant = "Holdfast-Tenant"
+	// HdrJobLabels has the job's Labels.
+	HdrJobLabels = "Holdfast-Labels"
 	// HdrJobID names a job within its tenant. It needs history.
 	HdrJobID = "Holdfast-Id"
 	// HdrJobMaxAttempts replaces the consumer's max_deliver.
@@ -56,6 +58,7 @@ var jobHeaders = []struct{ name, accepts string }{
 	{HdrJobKey, acceptsName},
 	{HdrJobUnique, acceptsName},
 	{HdrJobTenant, acceptsName},
+	{HdrJobLabels, "a JSON object of up to 4 strings"},
 	{HdrJobID, acceptsName},
 	{HdrJobMaxAttempts, "a number from 1 to 10000"},
 	{HdrJobTimeout, "a duration from 1s to 8784h"},

@@ -113,6 +113,7 @@ type JobInfo struct {
 	Subject  string   `json:"subject"`
 	Tenant   string   `json:"tenant,omitempty"`
 	Key      string   `json:"key,omitempty"`
+	Labels   Labels   `json:"labels,omitempty"`
 	Priority int      `json:"priority"`
 	State    JobState `json:"state"`
 	// Consumer is the name of the consumer whose filters select the job.

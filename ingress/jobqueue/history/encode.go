@@ -42,6 +42,11 @@ func (e *encoder) writeFields(info *jsapi.JobInfo, payloadIn record.StreamID) {
 	e.writeText(`,"subject":`, info.Subject)
 	e.writeText(`,"tenant":`, info.Tenant)
 	e.writeText(`,"key":`, info.Key)
+	if info.Labels != "" {
+		labels, _ := json.Marshal(info.Labels) // strings always encode
+		e.Literal(`,"labels":`)
+		e.Text(string(labels))
+	}
 	e.writeNumber(`,"priority":`, uint64(info.Priority))
 	e.writeConstant(`,"state":`, string(info.State))
 	e.writeConstant(`,"consumer":`, info.Consumer)

@@ -153,7 +153,7 @@ func (t *Tasks) Limits(task string) jobs.Limits {
 	return jobs.Limits{}
 }
 
-// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, priority,
+// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, labels, priority,
 // time of firing and application headers, such as the trace context.
 func headerOf(m *record.Message, declared map[string]string) []byte {
 	block := jsapi.AppendHeader(beginHeader(declared), hdrOf, strconv.FormatUint(m.Seq, 10))
@@ -161,9 +161,9 @@ func headerOf(m *record.Message, declared map[string]string) []byte {
 	for line := range bytes.Lines(lines) {
 		has := func(prefix string) bool { return bytes.EqualFold(line[:min(len(line), len(prefix))], []byte(prefix)) }
 		inheritsPriority := has(jsapi.HdrJobPriority+":") && declared[jsapi.HdrJobPriority] == ""
-		inherited := has(jsapi.HdrJobTenant+":") || has(jsapi.HdrJobScheduledAt+":") || inheritsPriority
+		inherited := has(jsapi.HdrJobTenant+":") || has(jsapi.HdrJobLabels+":") || has(jsapi.HdrJobScheduledAt+":")
 		isUserHeader := !has("Holdfast-") && !has("X-Holdfast-") && !has("Nats-")
-		if inherited || isUserHeader {
+		if inherited || inheritsPriority || isUserHeader {
 			block = append(block, line...)
 		}
 	}

@@ -55,6 +55,11 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 	if err != nil {
 		return 0, err
 	}
+	if jobs.LabelsIn(header) != "" && t.FeatureLevel() < jsapi.LevelLabels {
+		return 0, jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+			"%s needs cluster feature level %d, but the cluster is at level %d: finish the upgrade of every node",
+			jsapi.HdrJobLabels, jsapi.LevelLabels, t.FeatureLevel()))
+	}
 	if len(header)+deadLetterReserve > jsapi.MaxHeaderLen {
 		return 0, jsapi.WithText(jsapi.CodeStreamHeaderExceedsMaximum, fmt.Sprintf(
 			"header size exceeds the maximum of %d bytes for a job, which leaves room for dead-letter headers",
@@ -126,7 +131,11 @@ func (o *Op) resolveJobIdentity(s *plan.Stream) {
 		o.err = o.target.checkArguments(o.payload)
 	}
 	if m := o.target.batchMembers(); m != nil && o.err == nil && len(o.header) > 0 {
+		published := len(o.header)
 		o.header, o.err = m.AdaptChild(o.subject, o.header)
+		if o.err == nil && len(o.header) > published { // it may have become too large
+			_, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
+		}
 	}
 	o.replacedSeq = 0
 	if o.err == nil {

@@ -46,8 +46,8 @@ type EarlierJobs interface {
 // JobBatches checks a job against its parent and its job batches. It also learns of duplicates and rejected jobs, because a
 // batch needs them to know whether all its members have arrived. Only a queue with a history uses it.
 type JobBatches interface {
-	// AdaptChild returns the job's header block with the priority that it inherits from its parent, or an error if it
-	// cannot have that parent.
+	// AdaptChild returns the job's header block with the labels and the priority that it inherits from its parent, or an
+	// error if it cannot have that parent.
 	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
 	// FreesID reports whether a publish may take the ID of the job seq.
 	FreesID(header []byte, seq uint64, id jobs.Name) bool
