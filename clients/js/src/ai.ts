@@ -31,6 +31,7 @@ interface ApprovalRequest {
   type: string;
   approvalId: string;
   isAutomatic?: boolean;
+  signature?: string;
   toolCall: { toolCallId: string; toolName: string; input: unknown; providerExecuted?: boolean };
 }
 
@@ -139,7 +140,8 @@ async function converse(run: AgentRun, agent: Settings | undefined, call: Settin
       return next === call ? Object.assign(result, { messages }) : withConversation(run, result, messages);
     const content: Sdk.ToolApprovalResponse[] = [];
     while (requests.length > 0) {
-      content.push(...(await Promise.all(requests.splice(0, APPROVALS_AT_ONCE).map((request) => respond(run, request)))));
+      const batch = requests.splice(0, APPROVALS_AT_ONCE);
+      content.push(...(await Promise.all(batch.map((request) => respond(run, messages, request)))));
     }
     messages.push({ role: "tool", content });
   }
@@ -158,9 +160,25 @@ function withPlainOutputs(message: Sdk.ModelMessage): Sdk.ModelMessage {
   return message.role === "tool" ? (JSON.parse(JSON.stringify(message)) as Sdk.ModelMessage) : message;
 }
 
-async function respond(run: AgentRun, { approvalId, toolCall }: ApprovalRequest): Promise<Sdk.ToolApprovalResponse> {
-  const { providerExecuted } = toolCall;
-  return { type: "tool-approval-response", approvalId, providerExecuted, ...(await run.approve(toolCall)) };
+async function respond(
+  run: AgentRun,
+  messages: Sdk.ModelMessage[],
+  request: ApprovalRequest,
+): Promise<Sdk.ToolApprovalResponse> {
+  const { approvalId, toolCall } = request;
+  const { edit, ...response } = await run.approve(toolCall, (args) => parseEdit(run, request, args));
+  if (edit) run.edits.apply(messages, toolCall.toolCallId, edit);
+  return { type: "tool-approval-response", approvalId, providerExecuted: toolCall.providerExecuted, ...response };
+}
+
+async function parseEdit(run: AgentRun, { toolCall, signature }: ApprovalRequest, args: object): Promise<unknown> {
+  if (toolCall.providerExecuted || signature)
+    throw new Error("a call that is signed or that the provider runs cannot be edited; deny it with a reason instead");
+  const result = await loadSdk()
+    .asSchema(run.inputSchemas.get(toolCall.toolName) as Sdk.FlexibleSchema)
+    .validate?.(args);
+  if (result && !result.success) throw result.error;
+  return result ? result.value : args;
 }
 
 async function generate(run: AgentRun, agent: Settings | undefined, call: Settings): Promise<Result> {

@@ -187,7 +187,7 @@ test("callbacks run once, and a replay cannot turn a denied call into one that n
   }
 });
 
-test("an approval takes only a boolean, shows the short fields of large arguments, and is denied after its timeout", async () => {
+test("an approval takes no text, shows the short fields of large arguments, and is denied after its timeout", async () => {
   const write = tool({ inputSchema: anyInput, needsApproval: true, execute: () => "written" });
   const script: support.Script = [[["write", { text: '"'.repeat(20_000), to: "eve" }]], "Sorry"];
   const { env, job, toolResults } = await start(script, () => ({ tools: { write }, approvalTimeout: "1h" }));
@@ -199,6 +199,33 @@ test("an approval takes only a boolean, shows the short fields of large argument
   await assert.rejects(ask!.answer("false"), /takes a boolean/);
   assert.equal(await job.result(), "Sorry");
   assert.deepEqual(toolResults(), ["Nobody has approved this call in time."]);
+});
+
+test("an answer may give a reason or edit the arguments, and an invalid one reopens the ask", async () => {
+  const paid: unknown[] = [];
+  const inputSchema = z.object({ amount: z.string().transform(Number), note: z.string().optional() });
+  const pay = tool({ inputSchema, needsApproval: true, execute: (input) => paid.push(input) });
+  const call = (amount: string): [string, object] => ["pay", { amount, note: "all" }];
+  const { env, job, mock, toolResults } = await start([[call("1")], [call("2")], [call("3")], "Done"], () => ({
+    tools: { pay },
+  }));
+  const answers = [
+    {},
+    { approved: "yes" },
+    { approved: true, args: { amount: 5 } },
+    { approved: true, args: null },
+    { approved: true, arguments: { amount: "5" } },
+    { approved: true, reason: "Fine" },
+    { approved: false, args: { amount: "5" } },
+    { approved: true, args: { amount: "5" } },
+    { approved: false, reason: "Over budget" },
+    { approved: true, reason: "" },
+  ];
+  await finish(env, job, () => answers.shift());
+  assert.deepEqual([answers, paid], [[], [{ amount: 5 }, { amount: 3, note: "all" }]]);
+  assert.deepEqual(toolResults(), ["1", "The user has denied this call. Reason: Over budget", "2"]);
+  const note = 'The user has approved the call of pay with these arguments instead: {"amount":"5"}';
+  for (const { messages } of mock.requests.slice(1)) assert.deepEqual(messages[3], { role: "user", content: note });
 });
 
 test("an approval covers the call that it shows, whatever IDs the model sends", async () => {

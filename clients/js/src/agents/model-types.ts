@@ -1,6 +1,7 @@
 // The parts that all versions of the SDK's model interface share.
 
 export interface CallOptions {
+  prompt: { role: string; content: unknown }[];
   abortSignal?: AbortSignal;
   responseFormat?: { type: string };
 }

@@ -12,7 +12,7 @@ export function durableModel(run: AgentRun, model: Model, name: string, options:
   const { topic } = run.options;
   const { specificationVersion, provider, modelId, supportedUrls } = model;
   const tryOnce = async (given: CallOptions) => {
-    const call = { ...given, abortSignal: job.abortSignal };
+    const call = { ...given, prompt: run.edits.withNotes(given.prompt), abortSignal: job.abortSignal };
     const streams = typeof topic === "string" && call.responseFormat?.type !== "json";
     const digest = await run.identify();
     try {

@@ -8,6 +8,7 @@ import { PermanentError, RetryError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { processWide } from "../runtime/globals.js";
 import type { SavedCalls } from "../workflow/workflow.js";
+import { answerSchema, type Decision, Edits, type ParseEdit } from "./answers.js";
 import { checkNotRenamed, type Message, Names, ToolCalls } from "./calls.js";
 import { applyChanges, type Change, changesSince, snapshot } from "./context.js";
 import { Rounds } from "./rounds.js";
@@ -109,6 +110,9 @@ export class AgentRun {
   /** Rejects when the step of a tool or callback fails for good. The SDK would show that to the model, or ignore it. */
   readonly failure: Promise<never>;
   readonly calls: ToolCalls;
+  readonly edits = new Edits();
+  /** The `inputSchema` of each tool. */
+  readonly inputSchemas = new Map<string, unknown>();
   readonly rounds = new Rounds(() => this.saved.has(`${this.#prefix}/${this.#names.peek("model")}`));
   /** The names of this agent and of the others beside it. */
   readonly #agents: Names;
@@ -184,14 +188,11 @@ export class AgentRun {
   }
 
   /** Asks whether a tool may be called. */
-  async approve(call: {
-    toolCallId: string;
-    toolName: string;
-    input: unknown;
-  }): Promise<{ approved: boolean; reason?: string }> {
+  async approve(call: { toolCallId: string; toolName: string; input: unknown }, parse: ParseEdit): Promise<Decision> {
     const { notify, approvalTimeout: timeout } = this.options;
     const name = this.name(this.calls.label("approve", call.toolCallId));
-    const approved = await this.job.ask(name, toQuestion(call.toolName, call.input), { timeout, notify });
-    return approved === undefined ? { approved: false, reason: "Nobody has approved this call in time." } : { approved };
+    const schema = answerSchema(parse);
+    const decision = await this.job.ask(name, toQuestion(call.toolName, call.input), { timeout, notify, schema });
+    return decision ?? { approved: false, reason: "Nobody has approved this call in time." };
   }
 }

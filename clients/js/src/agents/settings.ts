@@ -103,6 +103,7 @@ export function withSavedCallbacks(run: AgentRun, owner: Settings, prefix = ""):
 }
 
 function durableTool(run: AgentRun, name: string, tool: Settings): Settings {
+  run.inputSchemas.set(name, tool.inputSchema);
   const saved = withSavedCallbacks(run, tool, `${name}.`);
   const execute = asStep(run, name, tool.execute, { owner: tool }) as Callback | undefined;
   return {

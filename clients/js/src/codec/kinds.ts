@@ -13,10 +13,10 @@ export function kindOf(value: unknown): JsonKind {
   return Array.isArray(value) ? "array" : (typeof value as JsonKind);
 }
 
-/** Returns the kinds that a schema may accept, if it tells them. Standard Schema has no way to ask, so this knows Zod. */
+/** Returns the kinds that a schema may accept, if it tells them. Standard Schema has no way to ask, so this knows Zod and this library's own. */
 export function acceptedKinds(schema: Schema<unknown, unknown>): JsonKind[] | undefined {
-  const isZod = (schema["~standard"] as { vendor?: string }).vendor === "zod";
-  const kinds = isZod ? kindsOfZod(schema as Zod) : [];
+  const { vendor, kinds: declared = [] } = schema["~standard"] as { vendor?: string; kinds?: JsonKind[] };
+  const kinds = vendor === "zod" ? kindsOfZod(schema as Zod) : declared;
   return kinds.length > 0 && kinds.every((kind) => kind !== undefined) ? [...new Set(kinds)] : undefined;
 }
 

@@ -33,7 +33,7 @@ class Harness:
 
         return self.queue.workflow("flow", **options)(flow).enqueue()
 
-    async def finish(self, handle: Handle[Any], approves: Callable[[Any], bool] = lambda _: True) -> Any:
+    async def finish(self, handle: Handle[Any], approves: Callable[[Any], object] = lambda _: True) -> Any:
         """Answer one ask at a time, so that the job replays after each."""
         while await self.drain(handle):
             ask = [ask async for ask in self.queue.aasks()][-1]
@@ -49,7 +49,7 @@ class Harness:
                 return (await handle.ainfo()).state not in ("done", "dead")
 
     def run(
-        self, main: Callable[[], Awaitable[Any]], approves: Callable[[Any], bool] = lambda _: True, **options: Any
+        self, main: Callable[[], Awaitable[Any]], approves: Callable[[Any], object] = lambda _: True, **options: Any
     ) -> Any:
         self.handle = self.start(main, **options)
         return asyncio.run(self.finish(self.handle, approves))

@@ -124,3 +124,73 @@ def test_a_long_argument_does_not_hide_the_others(h: Harness, mock: MockModel, f
     mock.scripts["go"] = [Turn("", (("pay", {"note": "x" * 20_000, "amount": 9}),)), Turn("done")]
     h.run(getattr(Till(mock), framework))
     assert h.asks[0].question["truncated"] and json.loads(h.asks[0].question["args"] + '"}')["amount"] == 9
+
+
+def told(mock: MockModel) -> str:
+    return json.dumps(mock.requests[-1].body).replace('\\"', "'")
+
+
+@pytest.mark.parametrize("framework", ["pydantic", "openai"])
+def test_the_model_gets_the_reason_of_a_denial(h: Harness, mock: MockModel, framework: str) -> None:
+    till = Till(mock)
+    script(mock, [["a", "b"]])
+    h.run(getattr(till, framework), lambda _: {"approved": False, "reason": "Over budget"})
+    assert till.paid == [1] and "The user has denied this call. Reason: Over budget" in told(mock)
+
+
+@pytest.mark.parametrize("kills", [False, True])
+@pytest.mark.parametrize("framework", ["pydantic", "openai"])
+def test_edited_arguments_replace_the_original_ones(h: Harness, mock: MockModel, framework: str, kills: bool) -> None:
+    till, h.kills = Till(mock), kills
+    script(mock, [["a", "b", "c"], ["d"]])
+    answers = {2: {"approved": True, "args": {"amount": 20}}, 3: {"approved": True, "reason": ""}, 4: False}
+    h.run(getattr(till, framework), lambda args: answers[args["amount"]])
+    assert sorted(till.paid) == [1, 3, 20]
+    assert told(mock).count("approved the call of pay with these arguments instead: {'amount':20}") == 1
+    assert all(len(bodies) == 1 for bodies in mock.distinct_requests().values())
+
+
+@pytest.mark.parametrize("framework", ["pydantic", "openai"])
+def test_an_invalid_answer_reopens_the_ask(h: Harness, mock: MockModel, framework: str) -> None:
+    invalid = [
+        {},
+        {"approved": "yes"},
+        {"approved": True, "args": {"amount": "all"}},
+        {"approved": True, "args": {}},
+        {"approved": True, "args": None},
+        {"approved": True, "arguments": {"amount": 5}},
+        {"approved": True, "reason": "Fine"},
+        {"approved": False, "args": {"amount": 5}},
+        {"approved": False, "reason": 1},
+    ]
+    till, answers = Till(mock), iter([*invalid, {"approved": True, "args": {"amount": 5}}])
+    script(mock, [["a", "b"]])
+    h.run(getattr(till, framework), lambda _: next(answers))
+    assert till.paid == [1, 5] and len(h.asks) == len(invalid) + 1
+    opened = next(entry for entry in h.entries if entry["kind"] == "ask")
+    assert opened["accepts"] == ["boolean", "object"]
+    assert opened["shape"] == 'boolean | {"approved": boolean, "reason"?: string, "args"?: object}'
+
+
+def test_an_edit_reaches_one_sub_agent_and_its_guardrail(h: Harness, mock: MockModel) -> None:
+    till, names, guarded = Till(mock), ("left", "right"), []
+
+    @agents.tool_input_guardrail
+    def guard(data: agents.ToolInputGuardrailData) -> agents.ToolGuardrailFunctionOutput:
+        guarded.append(json.loads(data.context.tool_arguments)["amount"])
+        return agents.ToolGuardrailFunctionOutput.allow()
+
+    mock.scripts["go"] = [Turn("", tuple((name, {"input": name}) for name in names)), Turn("done")]
+    members = [till.payer(name) for name in names]
+    for member in members:
+        mock.scripts[member.name] = [Turn("", (("pay", {"amount": 2, "note": member.name}),), ("call_0",)), Turn("done")]
+        vars(member.tools[0])["tool_input_guardrails"] = [guard]
+    agent = members[0].clone(name="a", tools=[member.as_tool(member.name, "") for member in members])
+    durable(agent, *members)
+
+    async def main() -> None:
+        await run(agent, "go")
+
+    h.run(main, lambda args: args["note"] == "left" or {"approved": True, "args": {"amount": 7}})
+    assert sorted(till.paid) == sorted(guarded) == [2, 7]
+    assert [request.prompt for request in mock.requests if "instead" in json.dumps(request.body)] == ["right"]

@@ -647,6 +647,8 @@ ANY = Shape(Any, plain=True)
 
 
 def shape_of(kind: Any) -> Shape:
+    if isinstance(kind, Shape):
+        return kind
     try:
         hash(kind)
     except TypeError:

@@ -7,6 +7,8 @@ import typing
 from collections.abc import Iterator
 from typing import Any, Literal, Union
 
+from .._codec._shapes import Shape
+
 MAX_DEPTH, MAX_LENGTH = 3, 1000
 _NAMES = {bool: "boolean", int: "integer", float: "number", str: "string", type(None): "null", dict: "object", Any: "any"}
 
@@ -14,7 +16,7 @@ _NAMES = {bool: "boolean", int: "integer", float: "number", str: "string", type(
 def answer_shape(kind: Any) -> str | None:
     """Return a text such as `{"ok": boolean, "note"?: string}`, unless the kinds of JSON say as much."""
     try:
-        shape = _describe(kind, MAX_DEPTH)
+        shape = _describe(kind.kind if isinstance(kind, Shape) else kind, MAX_DEPTH)
     except NameError, TypeError:  # an annotation cannot be evaluated
         return None
     return shape[:MAX_LENGTH] if set(shape) & set('{["') else None

@@ -2,11 +2,12 @@
 
 import asyncio
 import json
-from collections.abc import Sequence
-from typing import Any, NamedTuple
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple, NotRequired, TypedDict
 
 from pydantic_core import to_json
 
+from .._codec._shapes import Shape
 from .._workflow._journal import dump
 from ._deploys import ask_label, past_of
 from ._steps import AgentRun, current_branch
@@ -21,28 +22,73 @@ class ToolCall(NamedTuple):
     id: str
     tool: str
     args: Any
+    check_edit: Callable[[dict[str, Any]], object]
+    """Raises ValueError unless the tool takes these arguments instead."""
 
 
-async def ask_for_approvals(run: AgentRun, calls: Sequence[ToolCall]) -> list[str | None]:
-    """Return None for each approved call, and for any other the text that the model gets as its result."""
-    denials: list[str | None] = []
+class Decision(NamedTuple):
+    denial: str | None = None
+    """The text that the model gets as the result of a call that is not approved."""
+    args: dict[str, Any] | None = None
+    """The arguments that replace those of an approved call."""
+
+
+class _Fields(TypedDict):
+    approved: bool
+    reason: NotRequired[str]
+    args: NotRequired[dict[str, Any]]
+
+
+class _Answer(Shape):
+    """Decodes the answer for one call. An error reopens the ask."""
+
+    def __init__(self, call: ToolCall) -> None:
+        super().__init__(bool | _Fields)
+        self._call = call
+
+    def json_kinds(self) -> list[str]:
+        return ["boolean", "object"]
+
+    def decode(self, value: Any, loose: bool = False) -> Decision:
+        fields = dict(value) if isinstance(value, dict) else {"approved": value}
+        if fields.get("reason") in (None, ""):  # as a form sends it
+            fields.pop("reason", None)
+        match fields:
+            case {"approved": bool(approved), **others} if not others:
+                return Decision(None if approved else DENIED)
+            case {"approved": False, "reason": str(reason), **others} if not others:
+                return Decision(f"{DENIED} Reason: {reason}")
+            case {"approved": True, "args": dict(args), **others} if not others:
+                self._call.check_edit(args)
+                return Decision(args=args)
+        raise ValueError('answer true, false, {"approved": false, "reason": "..."} or {"approved": true, "args": {...}}')
+
+
+def edit_note(tool: str, args: dict[str, Any]) -> str:
+    """Return the text that tells the model of an edit."""
+    return f"The user has approved the call of {tool} with these arguments instead: {dump(args).decode()}"
+
+
+async def ask_for_approvals(run: AgentRun, calls: Sequence[ToolCall]) -> list[Decision]:
+    decisions: list[Decision] = []
     for start in range(0, len(calls), MAX_AT_ONCE):
-        denials += await asyncio.gather(*(_ask(run, call) for call in calls[start : start + MAX_AT_ONCE]))
-    return denials
+        decisions += await asyncio.gather(*(_ask(run, call) for call in calls[start : start + MAX_AT_ONCE]))
+    return decisions
 
 
-async def _ask(run: AgentRun, call: ToolCall) -> str | None:
+async def _ask(run: AgentRun, call: ToolCall) -> Decision:
     label = f"{call.tool}:{call.id}"
     past = past_of(run, call.id, label)
     if past.needs_approval is False:  # a deploy has added the approval
         if not past.was_asked:
-            return None
+            return Decision()
         run.branch.next_name(label)  # passes the step in which the tool itself has required the ask
     name = current_branch(run.job).next_name(ask_label(call.id))
-    answer = await run.job.aask(name, _question(call), run.settings.approval_timeout, notify=run.settings.notify)
-    if answer is None:
-        return EXPIRED
-    return None if answer else DENIED
+    timeout, notify = run.settings.approval_timeout, run.settings.notify
+    decision: Decision = await run.job.aask(
+        name, _question(call), timeout, type=_Answer(call), default=Decision(EXPIRED), notify=notify
+    )
+    return decision
 
 
 def _question(call: ToolCall) -> dict[str, Any]:

@@ -11,7 +11,7 @@ import agents
 
 from ._deploys import changed_tool, missing_tool, past_of
 from ._identity import digest
-from ._openai_internals import accepts
+from ._openai_internals import problem_with
 from ._openai_steps import is_marked, original_of
 from ._steps import AgentRun
 
@@ -65,7 +65,7 @@ def _check_arguments(run: AgentRun, tool: agents.FunctionTool, begun: list[dict[
     """The SDK validates a call inside its step, so one that has finished keeps its result."""
     for call in begun:
         step = run.job._durable("step").saved_calls.get(run.branch.peek_name(f"{tool.name}:{call['call_id']}"))
-        if not (step and step.is_outcome) and not accepts(original_of(tool), call["arguments"]):
+        if not (step and step.is_outcome) and problem_with(original_of(tool), call["arguments"]):
             raise changed_tool(run, tool.name)
 
 

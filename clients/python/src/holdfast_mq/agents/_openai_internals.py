@@ -63,7 +63,12 @@ def tool_options(tool: agents.FunctionTool) -> dict[str, Any]:
     return dict(inspect.getclosurevars(function).nonlocals) if inspect.isfunction(function) else {}
 
 
-def accepts(tool: agents.FunctionTool, arguments: str) -> bool:
+def replace_arguments(context: ToolContext[Any], arguments: str) -> None:
+    context.tool_arguments = arguments
+    context._function_tool_arguments = None
+
+
+def problem_with(tool: agents.FunctionTool, arguments: str) -> str | None:
     """Validate a call without running it. A strict schema does not tell which arguments have defaults."""
     options = tool_options(tool)
     try:
@@ -71,11 +76,11 @@ def accepts(tool: agents.FunctionTool, arguments: str) -> bool:
             prepare(arguments, tool.name)
         elif adapter := options.get("params_adapter"):
             adapter.validate_python(json.loads(arguments or "{}"))
-        else:
-            return set(tool.params_json_schema.get("required", ())).issubset(json.loads(arguments or "{}"))
-    except agents.ModelBehaviorError, ValueError, TypeError:
-        return False
-    return True
+        elif missing := set(tool.params_json_schema.get("required", ())).difference(json.loads(arguments or "{}")):
+            return f"the arguments lack {min(missing)!r}"
+    except (agents.ModelBehaviorError, ValueError, TypeError) as error:
+        return str(error)
+    return None
 
 
 def to_model_response(response: Any, settings: agents.ModelSettings) -> agents.ModelResponse:

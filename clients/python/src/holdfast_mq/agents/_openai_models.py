@@ -14,6 +14,7 @@ from ..errors import PermanentError
 from ._call_ids import note_ids, separate_ids
 from ._model_errors import is_rejection, status_of, step_error
 from ._openai_deploys import called_tools, follow_journal, function_calls
+from ._openai_edits import with_notes
 from ._openai_internals import ModelWrapper, watch_completions
 from ._openai_steps import durable_run
 from ._openai_streams import ModelCall, closing, note_finish_reasons
@@ -55,6 +56,10 @@ class DurableModel(ModelWrapper):
 
     async def _step(self, run: AgentRun, args: Any, kwargs: Any, *, streams: bool) -> dict[str, Any]:
         tools, handoffs = (kwargs["tools"], kwargs["handoffs"]) if "tools" in kwargs else (args[3], args[5])
+        if "input" in kwargs:
+            kwargs = kwargs | {"input": with_notes(run, kwargs["input"])}
+        else:
+            args = (args[0], with_notes(run, args[1]), *args[2:])
 
         async def classified() -> dict[str, Any]:
             try:

@@ -15,6 +15,7 @@ from pydantic_core import to_json, to_jsonable_python
 from ..errors import PermanentError
 from . import _openai_internals as internals
 from ._identity import put_off
+from ._openai_edits import apply_edit
 from ._steps import AgentRun, Settings, agent_run, current_run, in_step, not_durable, step, too_large_for_model, workflow_job
 from ._values import pack, unpack
 
@@ -101,6 +102,7 @@ def _invoke_as_branch(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], 
     async def invoke(context: ToolContext[Any], arguments: str) -> Any:
         if (run := durable_run()) is None:
             return await tool.on_invoke_tool(context, arguments)
+        arguments = apply_edit(run, context) or arguments
         with agent_run(run.job, f"{tool.name}:{context.tool_call_id}", Settings(), asker=run.asker):
             return await tool.on_invoke_tool(context, arguments)
 
@@ -118,6 +120,7 @@ def _invoke_as_step(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], st
     @mark
     async def invoke(context: ToolContext[Any], arguments: str) -> Any:
         if run := durable_run():
+            arguments = apply_edit(run, context) or arguments
             label = f"{tool.name}:{context.tool_call_id}"
             saved = await step(
                 run.job, label, lambda: save(context, arguments), context=context.context, if_too_large=_as_error
@@ -186,6 +189,8 @@ def _durable_guardrail(guardrail: Any) -> Any:
         if (run := durable_run()) is None:
             return await call(args)
         context = args[0].context if guards_tool else args[0]
+        if guards_tool:
+            apply_edit(run, context)
         label = f"guardrail:{name}:{context.tool_call_id}" if guards_tool else f"guardrail:{name}"
         saved = await step(run.job, label, lambda: save(args), context=context.context)
         kind = agents.ToolGuardrailFunctionOutput if guards_tool else agents.GuardrailFunctionOutput

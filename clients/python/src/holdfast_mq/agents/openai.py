@@ -11,10 +11,11 @@ from .._transport._wire import Duration
 from ..errors import InvalidError
 from ._approvals import ToolCall, ask_for_approvals
 from ._openai_deploys import run_input
-from ._openai_internals import has_persistent_reasoning, lazy_fields
+from ._openai_edits import call_key, set_edits
+from ._openai_internals import has_persistent_reasoning, lazy_fields, problem_with
 from ._openai_models import DurableProvider, durable_model
 from ._openai_sessions import DurableSession
-from ._openai_steps import Agents, durable_guardrails, durable_handoff, durable_tool
+from ._openai_steps import Agents, durable_guardrails, durable_handoff, durable_tool, original_of
 from ._steps import (
     NotDurableError,
     Notify,
@@ -90,13 +91,27 @@ async def _decide(result: agents.RunResult) -> agents.RunState[Any]:
     """Return the state with which an interrupted run continues."""
     state, items, run = result.to_state(), result.interruptions, current_run()
     assert run
-    calls = [ToolCall(item.call_id or "", item.name or "", _parse_arguments(item.arguments)) for item in items]
-    for item, denial in zip(items, await ask_for_approvals(run, calls), strict=True):
-        if denial:
-            state.reject(item, rejection_message=denial)
+    keys = [call_key(item.agent, item.call_id, item.arguments) for item in items]
+    calls = [_to_approve(item, has_twin=keys.count(key) > 1) for item, key in zip(items, keys, strict=True)]
+    decisions = await ask_for_approvals(run, calls)
+    set_edits(run, {key: decision.args for key, decision in zip(keys, decisions, strict=True)})
+    for item, decision in zip(items, decisions, strict=True):
+        if decision.denial:
+            state.reject(item, rejection_message=decision.denial)
         else:
             state.approve(item)
     return state
+
+
+def _to_approve(item: agents.ToolApprovalItem, *, has_twin: bool) -> ToolCall:
+    def check_edit(edited: dict[str, Any]) -> None:
+        tools = [tool for tool in item.agent.tools if isinstance(tool, agents.FunctionTool) and tool.name == item.name]
+        if len(tools) != 1 or has_twin:
+            raise ValueError("only a distinct call of a function tool can be edited; deny this one with a reason instead")
+        if problem := problem_with(original_of(tools[0]), json.dumps(edited)):
+            raise ValueError(problem)
+
+    return ToolCall(item.call_id or "", item.name or "", _parse_arguments(item.arguments), check_edit)
 
 
 def _parse_arguments(text: str | None) -> Any:

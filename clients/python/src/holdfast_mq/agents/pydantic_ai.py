@@ -1,12 +1,21 @@
 """Runs an agent of Pydantic AI in a workflow: `Agent(model, name="support", capabilities=[Durable()])`."""
 
+import copy
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterator, Mapping
 from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from pydantic import ConfigDict, TypeAdapter
-from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext, ToolCallPart, ToolDenied, exceptions
+from pydantic_ai import (
+    DeferredToolRequests,
+    DeferredToolResults,
+    RunContext,
+    ToolApproved,
+    ToolCallPart,
+    ToolDenied,
+    exceptions,
+)
 from pydantic_ai import durable_exec as engine
 from pydantic_ai.agent import AgentRunResult
 from pydantic_ai.capabilities import ModelFallback
@@ -20,7 +29,7 @@ from pydantic_ai.usage import RunUsage
 from .._job import Job
 from .._transport._wire import Duration
 from ..errors import PermanentError, StepFailedError
-from ._approvals import ToolCall, ask_for_approvals
+from ._approvals import ToolCall, ask_for_approvals, edit_note
 from ._call_ids import note_ids, separate_ids
 from ._deploys import changed_tool, missing_tool, past_of
 from ._model_errors import MAX_RETRY_AFTER, is_rejection, status_of, step_error
@@ -43,6 +52,7 @@ from ._steps import (
 __all__ = ["Durable"]
 
 _Body = Callable[[], Awaitable[object]]
+_GATED = "pydantic_ai.gated_invocation"
 _MODEL_OPERATIONS = (
     engine.ModelRequestId,
     engine.ModelCompactMessagesId,
@@ -202,10 +212,27 @@ class Durable(engine.BaseDurabilityCapability[Any]):
         run = current_run()
         if run is None or not requests.approvals:
             return None
-        args = requests.validated_args  # what each tool will get
-        calls = [ToolCall(c.tool_call_id, c.tool_name, args.get(c.tool_call_id, c.args)) for c in requests.approvals]
-        denials = zip(calls, await ask_for_approvals(run, calls), strict=True)
-        return requests.build_results(approvals={call.id: ToolDenied(text) if text else True for call, text in denials})
+        calls = [_to_approve(ctx, requests, call) for call in requests.approvals]
+        approvals: dict[str, bool | ToolApproved | ToolDenied] = {}
+        for call, (denial, args) in zip(calls, await ask_for_approvals(run, calls), strict=True):
+            approvals[call.id] = ToolDenied(denial) if denial else ToolApproved(override_args=args)
+            if args is not None:
+                ctx.enqueue(edit_note(call.tool, args))
+        return requests.build_results(approvals=approvals)
+
+
+def _to_approve(ctx: RunContext[Any], requests: DeferredToolRequests, call: ToolCallPart) -> ToolCall:
+    def check_edit(edited: dict[str, Any]) -> None:
+        if _GATED in requests.metadata.get(call.tool_call_id, ()):
+            raise ValueError("Pydantic AI cannot edit a call through a gate tool; deny it with a reason instead")
+        assert ctx.tool_manager and ctx.tool_manager.tools
+        tool = ctx.tool_manager.tools[call.tool_name]
+        tool.args_validator.validate_python(copy.deepcopy(edited), context=ctx.validation_context)
+        if missing := set(tool.tool_def.parameters_json_schema.get("required", ())).difference(edited):  # as for MCP
+            raise ValueError(f"the arguments lack {min(missing)!r}")
+
+    args = requests.validated_args.get(call.tool_call_id, call.args)  # what the tool will get
+    return ToolCall(call.tool_call_id, call.tool_name, args, check_edit)
 
 
 class _Backend(engine.JournalCallableOperationBackend[None]):
