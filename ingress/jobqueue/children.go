@@ -37,7 +37,7 @@ func (q *Queue) checkParent(parent *jobs.Lease) *jsapi.Error {
 // that would wait for its parent's key. An ordinary job may publish a child to run after it.
 func (c members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error) {
 	q := c.queue
-	if jobs.HeaderValue(header, jsapi.HdrJobParent) == nil {
+	if jobs.HeaderValue(header, jsapi.HdrJobParent) == nil || (q.journals.Empty() && !q.labels.InUse()) {
 		return header, nil
 	}
 	lease := c.linkReader.Read(subject, header).Parent

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -159,6 +160,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		q.noteUse()
 	}
 	q.freeNames(&job)
+	q.labels.Remove(labelindex.TagsOf(job.Labels, job.Tenant), job.Seq)
 	q.tenants.Removed(&job)
 	q.late.noteEnd(&job, why)
 	if job.Aliased {

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/late"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
@@ -34,6 +35,7 @@ type Queue struct {
 
 	rules       jobs.Rules
 	unique      jobs.Unique // unique names and IDs
+	labels      labelindex.Index
 	tenants     *tenants.Store
 	options     *options.Store
 	ids         *defaultid.Rule
@@ -87,7 +89,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	rows.Filter(rowkind.Enqueue)
 	rows.Filter(rowkind.JournalHead)
 	q.rows = rows
-	q.unique.Rows = rows
+	q.unique.Rows, q.labels.Rows = rows, rows
 	q.tenants = tenants.Load(rows)
 	q.options = options.Load(rows, st.Config)
 	q.ids = defaultid.Load(rows)
@@ -164,6 +166,7 @@ func (q *Queue) Reload() {
 		return
 	}
 	q.unflushed = nil
+	q.labels.Reload()
 	q.tenants.Reload()
 	q.options.Reload()
 	q.ids.Reload()

@@ -186,6 +186,13 @@ func (x controlIndex) Move(subject string, job *jobs.Job, wait *jsapi.JobWait, d
 	return moved
 }
 
+func (x controlIndex) LeaseEnd(seq uint64) (end int64) {
+	for j := range x.queue.allConsumers {
+		end = max(end, j.scheduler.LeaseEnd(seq))
+	}
+	return end
+}
+
 func (x controlIndex) PostponeIfEarly(m *record.Message) bool { return x.queue.postponeIfEarly(m) }
 
 func (x controlIndex) Cancel(subject string, seq uint64) { x.queue.cancelJob(subject, seq, endCause{}) }

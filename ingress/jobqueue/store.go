@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -20,6 +21,7 @@ func (q *Queue) Stored(m *record.Message) {
 	q.stats.countEvent(m.Subject, stats.Enqueued, 0)
 	q.group.Acks.JobStored()
 	q.tenants.Stored(&job, func() string { return q.rules.TenantText(m.Subject, m.Header) })
+	q.labels.Add(labelindex.TagsOf(job.Labels, job.Tenant), job.Seq)
 	q.removals.noteStored(&job)
 	j := q.consumerOf(m.Subject)
 	if j != nil && job.Replaces {
@@ -52,6 +54,7 @@ func (q *Queue) Purged() {
 	q.recordPurgedRuns()
 	q.noteUse()
 	q.unique.Purge()
+	q.labels.Purge()
 	q.tenants.Purge()
 	q.history.Purge()
 	q.steps.Purge()

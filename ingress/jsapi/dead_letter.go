@@ -26,6 +26,9 @@ type RedriveRequest struct {
 	// Task and Tenant select the letters of one task, and of one tenant.
 	Task   string `json:"task,omitempty"`
 	Tenant string `json:"tenant,omitempty"`
+	// Labels selects the letters that have all of them. Without Tenant, it needs AllTenants if one of those has a tenant.
+	Labels     Labels `json:"labels,omitempty"`
+	AllTenants bool   `json:"all_tenants,omitempty"`
 	// Forget names the steps that run again.
 	Forget []string `json:"forget,omitempty"`
 	// Relatives is whether the jobs bring back the dead relatives that they need. The default is true.

@@ -75,6 +75,9 @@ type JobListRequest struct {
 	Data bool    `json:"data,omitempty"`
 	// Task is the name of a task, as JOB.STATS reports it.
 	Task string `json:"task,omitempty"`
+	// Labels selects the jobs that have all of them. Without Tenant, a JOB.SEARCH needs AllTenants to find a tenant's job.
+	Labels     Labels `json:"labels,omitempty"`
+	AllTenants bool   `json:"all_tenants,omitempty"`
 }
 
 // JobView is a form of JOB.LIST whose cost does not grow with the number of waiting jobs or records.
@@ -92,7 +95,7 @@ const (
 	// JobViewNext lists the ready jobs in the order in which they will probably run. It accepts Tenant, Limit and Data. It
 	// has one page, whose Next is not 0 if more jobs are ready.
 	JobViewNext JobView = "next"
-	// JobViewCounts sets JobListResponse.Counts, and lists no jobs. It accepts no other field.
+	// JobViewCounts sets JobListResponse.Counts, and lists no jobs. It accepts only Labels, and with those Tenant.
 	JobViewCounts JobView = "counts"
 	// JobViewID lists the stored job, or else the last record, of each tenant that has ID as its HdrJobID. It also finds
 	// a HdrMsgID within the queue's duplicate window. It needs ID, accepts Tenant, Limit and Data, and has one page.

@@ -2,6 +2,7 @@ package jsapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
@@ -22,6 +23,8 @@ const (
 	// MaxLabelName and MaxLabelValue are in bytes.
 	MaxLabelName  = 32
 	MaxLabelValue = 255
+	// MaxCountedByLabel is the most jobs that one request counts by label.
+	MaxCountedByLabel = 100_000
 )
 
 // Labels are the labels of a job, or those that a request selects, as a JSON object of strings. That is also the value of
@@ -167,4 +170,28 @@ func (l *Labels) UnmarshalJSON(text []byte) error {
 		*l = Labels(text)
 	}
 	return nil
+}
+
+// CheckLabelSelection validates the fields of a request that selects by label, and returns the labels without white space.
+func CheckLabelSelection(labels Labels, tenant string, allTenants bool) (Labels, *Error) {
+	var problem string
+	switch {
+	case allTenants && (labels == "" || tenant != ""):
+		problem = `"all_tenants" needs "labels", and cannot be combined with "tenant"`
+	case labels == "":
+		return "", nil
+	default:
+		valid, err := ParseLabels([]byte(labels))
+		if valid != "" {
+			return valid, nil
+		}
+		problem = fmt.Sprintf(`invalid "labels": %v`, cmp.Or(err, errors.New("name at least one, or leave the field out")))
+	}
+	return "", WithText(CodeBadRequest, problem)
+}
+
+// ErrAllTenantsRequired rejects a selection by label that names no tenant, but matches the job of one.
+func ErrAllTenantsRequired() *Error {
+	return WithText(CodeBadRequest,
+		"the labels select jobs of a tenant, and other tenants may use the same values: name the tenant, or ask for all tenants")
 }

@@ -70,6 +70,8 @@ type JobBulkRequest struct {
 	Tenant string `json:"tenant,omitempty"`
 	// Removal needs a purge or a cancel of jobs that are in the queue. Without it, each request is a removal of its own.
 	Removal *RemovalOptions `json:"removal,omitempty"`
+	// SecondPass ends a cancel by label. The request waits for the workers of Seqs, and then cancels what this search finds.
+	SecondPass *JobListRequest `json:"second_pass,omitempty"`
 }
 
 // JobBulkResponse is the reply to JOB.BULK. Jobs that had already left the queue are not in it.
@@ -81,6 +83,8 @@ type JobBulkResponse struct {
 	Why     string `json:"why,omitempty"`
 	// Unmatched are the jobs that stay in the queue, because they no longer meet the conditions.
 	Unmatched []uint64 `json:"unmatched,omitempty"`
+	// Stopping are up to MaxJobListScan removed jobs whose workers still hold a lease.
+	Stopping []uint64 `json:"stopping,omitempty"`
 	// UnfinishedChildren counts the children of the cancelled jobs that are still in the queue.
 	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
 	// FailureJobs counts the failure jobs that stay in the queue, because the request does not name them.

@@ -33,6 +33,9 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 	}
 	o.applied.left = slices.Compact(req.Seqs)
 	o.applied.Response = jsapi.NewResponse(call.Req.Verb)
+	if req.SecondPass != nil {
+		return q.submitSecondPass(o)
+	}
 	var marks []erasure.Key
 	if req.Erase {
 		marks = append(marks, erasure.Tenant(req.Tenant))
@@ -105,6 +108,8 @@ type bulkProgress struct {
 	left []uint64
 	// An erasure ends with a pass over the kept jobs, whose position is nil at its start and at its end.
 	keptFrom []byte
+	// searchFrom is the position of a secondPassOp.
+	searchFrom uint64
 }
 
 // Plan implements plan.Op.

@@ -19,27 +19,25 @@ const (
 	viewSummary jsapi.JobView = "summary"
 )
 
-// endedSource is the source of viewEnded. It looks the stream up for each candidate, because the stream may be deleted
-// between steps.
-func (o *listOp) endedSource(from uint64) (next uint64, cost int) {
-	env := &o.queue.env
-	s, decode := env.History.Plan(), decodeRecord
-	if o.req.State == jsapi.JobDead {
-		s, decode = env.Letters.Plan(), o.queue.describeLetter
-	}
-	if s == nil {
-		return 0, 0
-	}
-	add := func(seq uint64) {
-		if m := s.Planned(seq); m != nil {
-			info := decode(m)
-			o.bytes += len(m.Header) + len(m.Payload)
-			if o.selectsLabels(info) {
-				o.addInfo(info)
-			}
+// endedSource returns a source over the dead letters for the state dead, and otherwise over the records. It looks the stream
+// up for each candidate, because the stream may be deleted between steps.
+func (o *listOp) endedSource(state jsapi.JobState, add func(*jsapi.JobInfo)) source {
+	env, cursor := &o.queue.env, labelCursor(&o.req)
+	return func(from uint64) (uint64, int) {
+		s, decode := env.History.Plan(), decodeRecord
+		if state == jsapi.JobDead {
+			s, decode = env.Letters.Plan(), o.queue.describeLetter
 		}
+		if s == nil {
+			return 0, 0
+		}
+		return labelSource(s, cursor, func(seq uint64) {
+			if m := s.Planned(seq); m != nil {
+				o.bytes += len(m.Header) + len(m.Payload)
+				add(decode(m))
+			}
+		})(from)
 	}
-	return scanSource(s, "", add)(from)
 }
 
 func decodeRecord(m *record.Message) *jsapi.JobInfo {
@@ -62,9 +60,10 @@ func (o *searchOp) searchLetters(q *Queue, wanted *selector) {
 		return
 	}
 	o.stream = letters
-	o.open = func(s *plan.Stream, add func(uint64)) source { return scanSource(s, "", add) }
+	o.open = func(s *plan.Stream, add func(uint64)) source { return labelSource(s, labelCursor(wanted.req), add) }
 	o.matches = func(s *plan.Stream, m *record.Message) bool {
-		return wanted.selectsLabels(q.describeLetter(m)) && o.matchesLetter(s, m)
+		o.candidate = q.describeLetter(m)
+		return wanted.selectsAttributes(o.candidate) && o.matchesLetter(s, m)
 	}
 }
 

@@ -25,10 +25,11 @@ func (o *searchOp) searchRecords(q *Queue, wanted *selector) {
 		return
 	}
 	o.stream = history
-	o.open = func(s *plan.Stream, add func(uint64)) source { return scanSource(s, "", add) }
+	o.open = func(s *plan.Stream, add func(uint64)) source { return labelSource(s, labelCursor(wanted.req), add) }
 	o.matches = func(_ *plan.Stream, m *record.Message) bool {
 		info := decodeRecord(m)
-		return wanted.selectsLabels(info) && o.finder.inJob(info.Data, info.Errors)
+		o.candidate = info
+		return wanted.selectsAttributes(info) && o.finder.inJob(info.Data, info.Errors)
 	}
 }
 
@@ -133,18 +134,18 @@ func (e *eraser) eraseIfSelected(seq uint64, wanted *selector) (found bool, _ *j
 	q := e.queue
 	switch wanted.req.View {
 	case viewEnded:
-		if l := q.env.Letters.Get(seq); l != nil && wanted.selectsLabels(q.describeLetter(l.Message)) {
+		if l := q.env.Letters.Get(seq); l != nil && wanted.selectsAttributes(q.describeLetter(l.Message)) {
 			return true, e.eraseLetter(l)
 		}
 	case viewRecords:
 		if s := q.env.History.Plan(); s != nil {
-			if m := s.Planned(seq); m != nil && wanted.selectsLabels(decodeRecord(m)) {
+			if m := s.Planned(seq); m != nil && wanted.selectsAttributes(decodeRecord(m)) {
 				return true, e.eraseRecord(m)
 			}
 		}
 	default:
 		if m := q.planned().Planned(seq); m != nil {
-			if info := q.describeJob(q.planned(), m); wanted.selectsLabels(info) && wanted.selectsJob(info) {
+			if info := q.describeJob(q.planned(), m); wanted.selectsAttributes(info) && wanted.selectsJob(info) {
 				return true, e.eraseStored(m, info)
 			}
 		}

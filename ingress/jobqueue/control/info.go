@@ -425,6 +425,10 @@ func (q *Queue) Deleted() {
 }
 
 func (q *Queue) closeWaits(answer func(*api.Call)) {
+	for o := range q.secondPasses {
+		answer(o.call)
+	}
+	clear(q.secondPasses)
 	for _, waits := range q.waits {
 		for o := range waits {
 			o.close()

@@ -107,13 +107,13 @@ func (o *listOp) prepare(s *plan.Stream) bool {
 
 func (o *listOp) limit() int { return cmp.Or(o.req.Limit, jsapi.DefaultJobListLimit) }
 
-// pageComplete reports whether the page is full or the source has ended. The views "id" and "next" have only one page,
-// and limits of their own.
+// pageComplete reports whether the page is full or the source has ended. The counts and the views "id" and "next" have
+// only one page, and limits of their own.
 func (o *listOp) pageComplete() bool {
 	switch {
 	case o.err != nil || o.page.Next == 0:
 		return true
-	case o.req.View == jsapi.JobViewID:
+	case o.req.View == jsapi.JobViewID, o.req.View == jsapi.JobViewCounts, o.req.View == viewSummary:
 		return false
 	case o.req.View == jsapi.JobViewNext:
 		return o.work >= o.limit()
@@ -128,7 +128,7 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 	case req.Batch != "" || req.After != "":
 		return o.batchSource(s)
 	case req.View == viewEnded:
-		return o.endedSource
+		return o.endedSource(req.State, o.addEnded)
 	case req.View == jsapi.JobViewTenants:
 		return o.tenantSource()
 	case req.View == jsapi.JobViewRemovals:
@@ -197,9 +197,9 @@ func (o *listOp) addStored(s *plan.Stream, m *record.Message) {
 	}
 	o.bytes += len(m.Header) + len(m.Payload)
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
-	labels := jsapi.JobInfo{Seq: m.Seq, Published: time.Unix(0, m.Time), Subject: m.Subject, MsgID: string(msgID)}
-	o.queue.env.Rules.DescribeHeaders(&labels, m)
-	if o.selectsLabels(&labels) {
+	job := jsapi.JobInfo{Seq: m.Seq, Published: time.Unix(0, m.Time), Subject: m.Subject, MsgID: string(msgID)}
+	o.queue.env.Rules.DescribeHeaders(&job, m)
+	if o.selectsAttributes(&job) {
 		o.addInfo(o.queue.describeJob(s, m))
 	}
 }
@@ -210,9 +210,14 @@ func (o *listOp) addJobOrRecord(s *plan.Stream, seq uint64) {
 		o.addStored(s, m)
 	} else if info := o.queue.env.History.RecordIf(seq, o.req.State); info != nil {
 		o.bytes += len(info.Data) + len(info.Result)
-		if o.selectsLabels(info) {
-			o.addInfo(info)
-		}
+		o.addEnded(info)
+	}
+}
+
+// addEnded appends the job of a record or a dead letter to the page if it meets the conditions.
+func (o *listOp) addEnded(info *jsapi.JobInfo) {
+	if o.selectsAttributes(info) {
+		o.addInfo(info)
 	}
 }
 

@@ -48,6 +48,8 @@ type Index interface {
 	Move(subject string, job *jobs.Job, wait *jsapi.JobWait, due, at int64) bool
 	// PostponeIfEarly delays a job that a correction of the clock has made due too early, and reports whether it did.
 	PostponeIfEarly(m *record.Message) bool
+	// LeaseEnd returns when the lease of a job expires, or 0 if it has none. A removed job has one until its worker stops.
+	LeaseEnd(seq uint64) int64
 	// Cancel removes a job, and notifies its worker.
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
@@ -149,11 +151,15 @@ type Queue struct {
 	rebuilds  int // counts the calls of Rebuilt
 
 	outputChanges outputChanges
+	secondPasses  map[*secondPassOp]struct{} // those that wait for their timers
 }
 
 // New returns the Queue of a stream.
 func New(env Env) *Queue {
-	return &Queue{env: env, stream: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch()}
+	return &Queue{
+		env: env, stream: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch(),
+		secondPasses: make(map[*secondPassOp]struct{}),
+	}
 }
 
 // Rebuilt is called when the planned state has been discarded.

@@ -92,10 +92,12 @@ func (o *bulkOp) removeStep(p *plan.Planner, s *plan.Stream) uint64 {
 	}
 	before := s.State().Bytes
 	for n, read := 0, 0; len(step.left) > 0 && n < removeStepJobs && read < plan.StepBytes && !p.Full(); n++ {
+		seq := step.left[0]
 		if m := o.readNext(s); m != nil {
 			read += len(m.Header) + len(m.Payload)
 			o.removeIfSelected(current, s, m)
 		}
+		o.noteIfStopping(s, seq)
 		if s.State().Bytes > before+plan.StepBytes { // failure jobs may be larger than their failed jobs
 			break
 		}
@@ -105,6 +107,13 @@ func (o *bulkOp) removeStep(p *plan.Planner, s *plan.Stream) uint64 {
 	}
 	step.Removal = new(q.env.Removals.Describe(current))
 	return q.env.History.DependsOn()
+}
+
+func (o *bulkOp) noteIfStopping(s *plan.Stream, seq uint64) {
+	step := &o.planned
+	if len(step.Stopping) < jsapi.MaxJobListScan && o.queue.env.Index.LeaseEnd(seq) != 0 && s.Planned(seq) == nil {
+		step.Stopping = append(slices.Clip(step.Stopping), seq)
+	}
 }
 
 // readNext takes the next sequence of the request, and returns its message or nil.

@@ -25,11 +25,14 @@ type searchOp struct {
 	// open returns the source of the candidates, and matches checks one.
 	open    func(s *plan.Stream, add func(seq uint64)) source
 	matches func(s *plan.Stream, m *record.Message) bool
+	// candidate is the job that matches has checked last. A search of a history or dead-letter stream leaves it nil.
+	candidate *jsapi.JobInfo
 
 	source      source
 	opened      *plan.Stream // the stream that source reads; nil if it was deleted
 	page        jsapi.JobSearchResponse
 	work, bytes int
+	err         *jsapi.Error
 }
 
 func newSearchOp(st *leader.Stream, call *api.Call) (*searchOp, *jsapi.Error) {
@@ -68,9 +71,10 @@ func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
 	o.matches = func(s *plan.Stream, m *record.Message) bool {
 		var info jsapi.JobInfo
 		q.env.History.Describe(&info, m)
+		o.candidate = &info
 		// Without a history, only the index has an error: that of a dead job.
 		lacksText := q.env.History.On() && !o.finder.inJob(m.Payload, info.Errors)
-		if lacksText || !wanted.selectsLabels(&info) {
+		if lacksText || !wanted.selectsAttributes(&info) {
 			return false
 		}
 		if !wanted.needsState() && !o.req.Group && o.req.Text == "" {
@@ -178,6 +182,7 @@ func (o *searchOp) addIfMatching(seq uint64) {
 		o.bytes += len(m.Header) + len(m.Payload)
 		if o.matches(o.opened, m) {
 			o.page.Seqs = append(o.page.Seqs, seq)
+			o.err = checkScope(&o.req.JobListRequest, o.candidate)
 		}
 	}
 }
@@ -185,7 +190,7 @@ func (o *searchOp) addIfMatching(seq uint64) {
 func (o *searchOp) pageComplete() bool {
 	atLimit := o.req.Limit > 0 && len(o.page.Seqs) >= o.req.Limit
 	return o.page.Next == 0 || o.work >= jsapi.MaxJobListScan || o.bytes >= plan.StepBytes ||
-		atLimit
+		atLimit || o.err != nil
 }
 
 // Done implements plan.Op.
@@ -193,6 +198,8 @@ func (o *searchOp) Done(*plan.Planner) {
 	switch {
 	case o.opened == nil:
 		o.call.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
+	case o.err != nil:
+		o.call.Error(o.err)
 	case o.pageComplete():
 		o.call.Answer(o.page)
 	default:

@@ -26,7 +26,9 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 		err = q.checkBatch(`"batch" or "after"`, name)
 		states = append(states, jsapi.JobDone, jsapi.JobCancelled)
 	}
-	err = cmp.Or(checkView(req), err)
+	var badLabels *jsapi.Error
+	req.Labels, badLabels = jsapi.CheckLabelSelection(req.Labels, req.Tenant, req.AllTenants)
+	err = cmp.Or(checkView(req), err, badLabels)
 	switch {
 	case err != nil:
 	case req.View == jsapi.JobViewAsks && req.Batch+req.After != "":
@@ -65,12 +67,13 @@ func (s *selector) needsState() bool { return s.req.State != "" || s.req.View !=
 
 func (s *selector) retrying() bool { return s.req.View == jsapi.JobViewRetrying }
 
-// selectsLabels reports whether a job meets the conditions that do not depend on its state.
-func (s *selector) selectsLabels(job *jsapi.JobInfo) bool {
+// selectsAttributes reports whether a job meets the conditions that do not depend on its state.
+func (s *selector) selectsAttributes(job *jsapi.JobInfo) bool {
 	req := s.req
 	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) &&
 		matchesIfSet(req.Tenant, job.Tenant) &&
 		matchesIfSet(req.Key, job.Key) &&
+		job.Labels.Match(req.Labels) &&
 		(matchesIfSet(req.ID, job.ID) || req.ID == job.MsgID || defaultid.Names(req.ID, job)) &&
 		(req.Task == "" || req.Task == s.tasks.Name(job.Subject))
 }
@@ -93,7 +96,7 @@ func matchesIfSet[T ~string](condition, value T) bool { return condition == "" |
 // storedSource returns the cheapest source that has all stored jobs in the state of a request.
 func (q *Queue) storedSource(s *plan.Stream, req *jsapi.JobListRequest, add func(seq uint64)) source {
 	switch {
-	case req.View == jsapi.JobViewRetrying:
+	case req.View == jsapi.JobViewRetrying && req.Labels == "":
 		return func(from uint64) (uint64, int) {
 			seq, retry := q.env.Index.NextRetry(from)
 			if seq == 0 {
@@ -111,6 +114,9 @@ func (q *Queue) storedSource(s *plan.Stream, req *jsapi.JobListRequest, add func
 			slices.Sort(seqs)
 			return seqSource(func(from uint64) uint64 { return firstFrom(seqs, from) }, add)
 		}
+	}
+	if req.Labels != "" {
+		return labelSource(s, labelCursor(req), add)
 	}
 	return scanSource(s, req.Filter, add)
 }

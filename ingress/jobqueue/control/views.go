@@ -25,7 +25,10 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 		isValid = req.State.Final() && req.Batch+req.After == ""
 		rule = `needs the "state" done, dead or cancelled, and takes no batch`
 	case jsapi.JobViewCounts, viewSummary:
-		isValid, rule = *req == accepted, `accepts no other field`
+		if req.Labels != "" {
+			accepted.Labels, accepted.Tenant, accepted.AllTenants = req.Labels, req.Tenant, req.AllTenants
+		}
+		isValid, rule = *req == accepted, `accepts no other field than "labels", and with those "tenant"`
 	case jsapi.JobViewNext:
 		accepted.Tenant, accepted.Limit, accepted.Data = req.Tenant, req.Limit, req.Data
 		isValid, rule = *req == accepted, `accepts only "tenant", "limit" and "data"`
@@ -52,6 +55,9 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 }
 
 func (o *listOp) viewSource(s *plan.Stream) source {
+	if o.req.Labels != "" {
+		return o.labelCountSource(s)
+	}
 	counts, indexed := o.queue.env.Index.Counts()
 	o.page.Partial = !indexed
 	switch o.req.View {

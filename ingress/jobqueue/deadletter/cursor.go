@@ -40,6 +40,7 @@ type cursor struct {
 	limit          uint64
 	skipped        uint64
 	tenant         jobs.Name // zero for all tenants
+	labels         jsapi.Labels
 
 	// The sequences of the first and the last new job. They are not stored, so they stay 0 if an earlier leader has
 	// moved letters.
@@ -122,6 +123,7 @@ const (
 	flagRestart = 1 << 32
 	flagForce   = 1 << 33
 	forgetShift = 34 // of the number of steps to forget
+	flagLabels  = 1 << 59
 	flagTenant  = 1 << 60
 	flagRetry   = 1 << 61
 	flagAlone   = 1 << 62
@@ -129,7 +131,7 @@ const (
 )
 
 // encode returns the value of the sweep row: the stream ID with the flags, the limit and the number skipped as
-// uvarints, then any tenant, the names of the steps to forget, and a plan.PurgeCursor.
+// uvarints, then any tenant and labels, the names of the steps to forget, and a plan.PurgeCursor.
 func (c *cursor) encode() []byte {
 	var b []byte
 	source := c.letterStreamID | uint64(len(c.forget))<<forgetShift
@@ -141,6 +143,9 @@ func (c *cursor) encode() []byte {
 	}
 	if c.tenant != (jobs.Name{}) {
 		source |= flagTenant
+	}
+	if c.labels != "" {
+		source |= flagLabels
 	}
 	if c.restart {
 		source |= flagRestart
@@ -156,6 +161,9 @@ func (c *cursor) encode() []byte {
 	}
 	if source&flagTenant != 0 {
 		b = append(b, c.tenant[:]...)
+	}
+	if source&flagLabels != 0 {
+		b = append(binary.AppendUvarint(b, uint64(len(c.labels))), c.labels...)
 	}
 	for _, name := range c.forget {
 		b = append(binary.AppendUvarint(b, uint64(len(name))), name...)
@@ -173,7 +181,10 @@ func parseCursor(b []byte) (c cursor, err error) {
 	if c.letterStreamID&flagTenant != 0 {
 		copy(c.tenant[:], r.Take(uint64(len(c.tenant))))
 	}
-	c.letterStreamID &^= flagReplay | flagAlone | flagRetry | flagTenant
+	if c.letterStreamID&flagLabels != 0 {
+		c.labels = jsapi.Labels(r.Text())
+	}
+	c.letterStreamID &^= flagReplay | flagAlone | flagRetry | flagTenant | flagLabels
 	for left := c.letterStreamID >> forgetShift; left > 0 && !r.Failed; left-- {
 		c.forget = append(c.forget, r.Text())
 	}

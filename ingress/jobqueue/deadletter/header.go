@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -21,6 +22,7 @@ type Job struct {
 	hasJournal bool   // it has rows in the queue's Stores
 	failureSeq uint64 // its failure job, or 0
 	version    int    // of its journal
+	tags       labelindex.Tags
 }
 
 const crlf = "\r\n"
@@ -48,6 +50,9 @@ func letterHeader(job *Job, m *record.Message) []byte {
 	}
 	if job.version != 0 {
 		h = jsapi.AppendHeaderUint(h, hdrVersion, uint64(job.version))
+	}
+	if job.tags != nil {
+		h = jsapi.AppendHeader(h, hdrLabelTags, job.tags.String())
 	}
 	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte(crlf))
 	return jsapi.EndHeader(append(h, own...))

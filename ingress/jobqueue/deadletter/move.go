@@ -83,6 +83,7 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 			room = min(room, target.MaxBytes-int64(plan.StoredSize(m.Subject, []byte(crlf), m.Payload)))
 		}
 		job.saved = o.queue.jobs.Export(job.Seq)
+		job.tags = o.queue.tagsOf(m)
 		header := fittedHeader(job, m, int(room))
 		if size := plan.StoredSize(m.Subject, header, m.Payload); exceedsLimit(size, target.MaxBytes) {
 			o.waitReason = fmt.Sprintf("job %d needs %d bytes, more than max_bytes of dead-letter stream %q",

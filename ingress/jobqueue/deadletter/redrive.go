@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
@@ -62,15 +63,21 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 	} else if req.Task != "" && err == nil {
 		req.Filter, err = declare.FilterOf(q.stream.Config(), req.Task)
 	}
-	if err != nil {
+	labels, badLabels := jsapi.CheckLabelSelection(req.Labels, req.Tenant, req.AllTenants)
+	if err := cmp.Or(err, badLabels); err != nil {
 		call.Error(err)
 		return
 	}
-	at := cursor{options: how, limit: req.Limit, tenant: jobs.TenantName(req.Tenant), PurgeCursor: plan.PurgeCursor{
+	at := cursor{options: how, limit: req.Limit, tenant: jobs.TenantName(req.Tenant), labels: labels, PurgeCursor: plan.PurgeCursor{
 		Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
 	}}
 	o := q.newRedrive(call, at)
 	o.asked = req.Seq
+	if labels != "" && req.Tenant == "" && !req.AllTenants {
+		check := &scopeCheckOp{redrive: o, cursor: labelindex.Select(labels, at.tenant), from: max(at.From, 1)}
+		q.stream.SubmitCall(check, call)
+		return
+	}
 	q.stream.SubmitCall(o, call)
 }
 
@@ -104,6 +111,7 @@ type redriveOp struct {
 	queue        *Queue
 	call         *api.Call
 	finder       plan.Finder
+	byLabel      *labelindex.Cursor // takes the place of finder if the redrive has labels
 	out          publish.Appender
 	applied      cursor
 	hasSweepRow  bool   // the applied state has the sweep row
@@ -122,7 +130,7 @@ type redriveOp struct {
 }
 
 func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
-	o := &redriveOp{queue: q, call: call, applied: at}
+	o := &redriveOp{queue: q, call: call, applied: at, planned: at}
 	o.finder.Wake = func(err error) {
 		if o.awaitsFinder && err == nil { // after an error, the next leader continues
 			o.awaitsFinder = false
@@ -232,6 +240,7 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 	at := &o.planned
 	if o.walk == nil || o.walk.epoch != o.queue.epoch {
 		o.walk, o.tree = o.queue.newWalk(s.from.Plan(), o.selects), nil
+		o.byLabel = labelindex.Select(at.labels, at.tenant)
 	}
 	o.finder.Step()
 	for o.tree != nil || o.beginTree(s) {
@@ -253,13 +262,12 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 func (o *redriveOp) beginTree(s *step) bool {
 	at := &o.planned
 	for !at.finished() && !s.exhausted() {
-		found, next := o.finder.Next(s.from.Plan(), at.From)
-		at.From = next
-		if found == nil || found.Seq > at.UpTo {
+		seq := o.nextCandidate(s)
+		if seq == 0 || seq > at.UpTo {
 			break
 		}
-		m := s.readMessage(found.Seq)
-		if m == nil || !o.hasTenant(m) {
+		m := s.readMessage(seq)
+		if m == nil || !o.matches(m) {
 			continue
 		}
 		job, cause := o.queue.jobOf(m, headerNumber(m.Header, jsapi.HdrDeadSequence), at.options)
@@ -274,20 +282,32 @@ func (o *redriveOp) beginTree(s *step) bool {
 	return false
 }
 
+// nextCandidate returns the sequence of the next letter that may be selected, or 0, and moves the cursor past it.
+func (o *redriveOp) nextCandidate(s *step) uint64 {
+	at := &o.planned
+	if at.labels != "" {
+		return o.nextByLabel(s)
+	}
+	found, next := o.finder.Next(s.from.Plan(), at.From)
+	at.From = next
+	if found == nil {
+		return 0
+	}
+	return found.Seq
+}
+
 // selects reports whether the redrive would reach a letter by itself.
 func (o *redriveOp) selects(letter *record.Message) bool {
 	at := &o.planned
-	return at.From <= letter.Seq && letter.Seq <= at.UpTo && jsapi.SubjectMatches(cmp.Or(at.Filter, ">"), letter.Subject) &&
-		o.hasTenant(letter)
+	return at.From <= letter.Seq && letter.Seq <= at.UpTo && o.matches(letter)
 }
 
-// hasTenant reports whether a letter belongs to the tenant of the redrive, or that has none.
-func (o *redriveOp) hasTenant(letter *record.Message) bool {
-	if o.planned.tenant == (jobs.Name{}) {
-		return true
-	}
-	rules := jobs.Rules{TenantToken: o.queue.stream.Config().JobQueue().TenantToken}
-	return rules.Tenant(letter.Subject, letter.Header) == o.planned.tenant
+// matches reports whether a letter has the subject, the tenant and the labels of the redrive.
+func (o *redriveOp) matches(letter *record.Message) bool {
+	at := &o.planned
+	return jsapi.SubjectMatches(cmp.Or(at.Filter, ">"), letter.Subject) &&
+		(at.tenant == jobs.Name{} || o.queue.tenantOf(letter) == at.tenant) &&
+		(at.labels == "" || jobs.LabelsIn(letter.Header).Match(at.labels))
 }
 
 // moveLetter stores the job that a letter becomes, sets its sequence, and removes the letter.

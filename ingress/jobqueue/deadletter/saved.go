@@ -3,6 +3,7 @@ package deadletter
 import (
 	"encoding/binary"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -30,11 +31,18 @@ func Index(letters *plan.Stream) { letters.SetIndexer(savedIndex{letters}) }
 // savedIndex implements plan.Indexer for a dead-letter stream.
 type savedIndex struct{ letters *plan.Stream }
 
+func (x savedIndex) labels() *labelindex.Index {
+	return &labelindex.Index{Rows: x.letters.JobRows(wholeStream)}
+}
+
 // Stored implements plan.Indexer.
-func (savedIndex) Stored(*record.Message) {}
+func (x savedIndex) Stored(m *record.Message) {
+	x.labels().Add(labelindex.TagsIn(m.Header, hdrLabelTags), m.Seq)
+}
 
 // Removed implements plan.Indexer.
 func (x savedIndex) Removed(m *record.Message) {
+	x.labels().Remove(labelindex.TagsIn(m.Header, hdrLabelTags), m.Seq)
 	if hasSaved(m) {
 		savedBlob(x.letters, m.Seq).Put(nil)
 	}
@@ -48,6 +56,7 @@ func (x savedIndex) Removed(m *record.Message) {
 // Purged implements plan.Indexer.
 func (x savedIndex) Purged() {
 	x.letters.JobRows(wholeStream).DeleteRange([]byte{rowkind.Saved}, []byte{rowkind.Saved + 1})
+	x.labels().Purge()
 	stores := storesOf(x.letters)
 	stores.Journals.Purge()
 	stores.Failures.Purge()

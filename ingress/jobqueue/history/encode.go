@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/pack"
@@ -22,6 +24,9 @@ type body struct {
 // encode returns a record whose payload renders to json.Marshal of its body. Only the record of an ordinary job (see
 // isOrdinary) is compact.
 func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
+	if info.Labels != "" {
+		ref.tags = labelindex.TagsOf(info.Labels, jobs.TenantName(info.Tenant))
+	}
 	ref.writeHeader(&e.Writer)
 	e.BeginPayload()
 	if isOrdinary(info) && len(ref.receipts) == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/labelindex"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -22,6 +23,9 @@ import (
 // hdrReference is the header from which the rows of a record are derived, so that its body need not be parsed.
 const hdrReference = "Holdfast-Job"
 
+// hdrLabelTags has the labelindex.Tags of a record.
+const hdrLabelTags = "Holdfast-Job-Tags"
+
 // reference identifies the job of a record.
 type reference struct {
 	queue record.StreamID
@@ -29,6 +33,8 @@ type reference struct {
 	id    jobs.Name // zero for none
 	// earlier are the job's sequences before its redrives.
 	earlier []uint64
+	// tags are only written; labelindex.TagsIn reads them.
+	tags labelindex.Tags
 	// receipts identify the job's messages and requests. Unlike the other fields, they are in the record's payload.
 	receipts mailbox.Receipts
 	// payloadIn is the stream of the message that the record may link to, or 0. It is not stored.
@@ -48,6 +54,10 @@ func (r reference) writeHeader(w *pack.Writer) {
 	for _, was := range r.earlier {
 		w.Literal(",")
 		w.Number(was)
+	}
+	if r.tags != nil {
+		w.Literal("\r\n" + hdrLabelTags + ": ")
+		w.Text(r.tags.String())
 	}
 	w.Literal("\r\n\r\n")
 }
@@ -112,6 +122,7 @@ func Index(s *plan.Stream, st *leader.Stream) {
 	s.SetIndexer(x)
 	x.rows = s.JobRows(0)
 	x.rows.Filter(rowkind.HistoryByID)
+	x.labels.Rows = x.rows
 	x.packed, x.tenants = segments{planned: s, rows: x.rows}, tenants{planned: s, rows: x.rows}
 	x.retained = retainedIDs{stream: st, planned: s, rows: x.rows}
 }
@@ -130,6 +141,7 @@ func Rebuilt(s *plan.Stream) {
 type index struct {
 	planned  *plan.Stream
 	rows     *plan.JobRows
+	labels   labelindex.Index
 	packed   segments
 	tenants  tenants
 	retained retainedIDs
@@ -138,6 +150,7 @@ type index struct {
 
 // reset discards what is in memory.
 func (x *index) reset() {
+	x.labels.Reload()
 	x.packed.reset()
 	x.tenants.reset()
 	x.retained.reset()
@@ -158,6 +171,7 @@ func (x *index) findRecord(r reference) uint64 {
 // Stored implements plan.Indexer.
 func (x *index) Stored(m *record.Message) {
 	x.progress.resized(x.planned, m.Seq)
+	x.labels.Add(labelindex.TagsIn(m.Header, hdrLabelTags), m.Seq)
 	r := referenceOf(m)
 	if isPacked(m) {
 		x.packed.addRecord(r.queue, r.seq, m.Seq)
@@ -213,6 +227,7 @@ func (x *index) removeRetainingID(m *record.Message) {
 // Queue.Finish). idKey is then nil.
 func (x *index) removeRecord(m *record.Message) (idKey []byte, _ idRow) {
 	x.progress.resized(x.planned, m.Seq)
+	x.labels.Remove(labelindex.TagsIn(m.Header, hdrLabelTags), m.Seq)
 	r, done := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDone))
 	named := r.id != (jobs.Name{}) || len(r.earlier) > 0
 	replaced := named && !done && x.findRecord(r) != m.Seq
@@ -241,6 +256,7 @@ func (x *index) removeRecord(m *record.Message) (idKey []byte, _ idRow) {
 // Purged implements plan.Indexer.
 func (x *index) Purged() {
 	x.rows.DeleteRange([]byte{rowkind.HistoryBySeq}, []byte{rowkind.HistoryRetained + 1})
+	x.labels.Purge()
 	x.reset()
 }
 

@@ -116,6 +116,9 @@ const (
 	RestoredOutcome = 201 // only release 0.9.0 wrote it
 	RestoredTenant  = 202 // by tenant
 
+	// Package labelindex. A history stream has these rows too.
+	Label = 208 // by tag and message
+
 	// Package saved. Every node reads this row for the quotas.
 	SavedSize = 224 // begins with the size of the stream's saved state
 
@@ -129,7 +132,7 @@ const (
 // no scheduler.
 const Saved = 1
 
-// The rows of a history stream, which has none of the kinds above. A purge deletes them as one range.
+// The rows of a history stream, which has none of the kinds above but Label. A purge deletes them as one range.
 const (
 	HistoryBySeq    = 1 // the sequence of a job's record, unless that is packed
 	HistoryByID     = 2 // the sequence of the last recorded job with an ID; it may outlast the record

@@ -9,6 +9,8 @@ import (
 const (
 	tenantFull      = "tenant_full"
 	briefTenantFull = "the tenant is full"
+	// AllTenantsRequired is the reason of jsapi.ErrAllTenantsRequired.
+	AllTenantsRequired = "all_tenants_required"
 	// IDTaken is the reason of a job whose ID belongs to a job of another task.
 	IDTaken      = "id_taken"
 	briefIDTaken = "the ID belongs to another task"
@@ -20,6 +22,7 @@ var rules = []struct { //nolint:gochecknoglobals // a constant table
 	description *regexp.Regexp
 }{
 	{"tenant_required", regexp.MustCompile(`^queue \S+ takes the tenant from token`)},
+	{AllTenantsRequired, regexp.MustCompile(`^the labels select jobs of a tenant`)},
 	{tenantFull, regexp.MustCompile(`^(tenant ".*" has reached its limit of \d+ stored jobs|` + briefTenantFull + `$)`)},
 	{IDTaken, regexp.MustCompile(`^(the ID belongs to job \d+ of another task, |` + briefIDTaken + `$)`)},
 	{"lease_lost", regexp.MustCompile(`^lease lost:`)},
