@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -79,6 +80,12 @@ func (s *server) call(ctx context.Context, verb, queue string, request *apiReque
 
 			Tenant string `json:"tenant"`
 		}{request, ""}
+	} else if request.limitValue != nil {
+		fields = struct {
+			*apiRequest
+
+			Value string `json:"value"`
+		}{request, *request.limitValue}
 	}
 	body, err := json.Marshal(fields)
 	if err != nil {
@@ -97,6 +104,9 @@ func (s *server) call(ctx context.Context, verb, queue string, request *apiReque
 	}
 	if o := request.origin; o.queueID != "" {
 		m.Header.Set(hdrOrigin, fmt.Sprintf("%s %d", o.queueID, o.seq))
+	}
+	if request.caller != 0 {
+		m.Header.Set(hdrCaller, strconv.FormatUint(request.caller, 10))
 	}
 	timeout := transport.AnswerTimeout + parseDuration(request.Wait) + request.extraTime
 	answer, err := s.conn.Request(ctx, m, timeout, request.flight)
@@ -176,7 +186,14 @@ type apiRequest struct {
 	TenantMaxJobs int                       `json:"tenant_max_jobs,omitempty"`
 	Erase         bool                      `json:"erase,omitempty"`
 
+	Labels     Labels                    `json:"labels,omitempty"`
+	AllTenants bool                      `json:"all_tenants,omitempty"`
+	SecondPass *apiRequest               `json:"second_pass,omitempty"`
+	Limits     map[string]map[string]any `json:"limits,omitempty"`
+
 	origin        origin
+	caller        uint64            // the job whose handler waits
+	limitValue    *string           // sends a value of a limit, which a list takes in place of Value
 	requestID     string            // lets the server recognize a repeat, which would otherwise fail or take effect again
 	withData      bool              // sends "data":true, which a list and an info take in place of Data
 	withResult    bool              // asks an info for a result of any size

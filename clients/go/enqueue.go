@@ -201,7 +201,7 @@ func (c *Client) storeJobs(ctx context.Context, jobs []*Request) {
 // otherwise never finish.
 func markFromHandler(ctx context.Context, jobs []*Request) {
 	caller, _ := ctx.Value(callerKey{}).(*Job)
-	if caller == nil || caller.lease.Ended.Load() {
+	if caller == nil || caller.Tenant == "" || caller.lease.Ended.Load() {
 		return
 	}
 	for _, job := range jobs {
@@ -211,8 +211,16 @@ func markFromHandler(ctx context.Context, jobs []*Request) {
 	}
 }
 
-// callerKey finds the Job in the context of a handler whose job has a tenant.
+// callerKey finds the Job in the context of a handler.
 type callerKey struct{}
+
+// seqOfCaller returns the sequence of the running job of a queue whose context ctx is, or 0.
+func seqOfCaller(ctx context.Context, queue string) uint64 {
+	if caller, _ := ctx.Value(callerKey{}).(*Job); caller != nil && caller.Queue == queue && !caller.lease.Ended.Load() {
+		return caller.Seq
+	}
+	return 0
+}
 
 // maxSubjects is how many subjects of one call are published at once.
 const maxSubjects = 32

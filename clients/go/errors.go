@@ -164,7 +164,7 @@ func (e *apiError) classify(queue string) error {
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
 	case e.Reason == "closed":
 		return errAskClosed
-	case e.Reason == "tenant_required":
+	case e.Reason == "tenant_required", e.Reason == "all_tenants_required":
 		return invalidf("%s", e.Description)
 	case e.Reason == "lease_lost":
 		return fmt.Errorf("%w: %w", ErrRejected, parentEndedError(e.Description))

@@ -24,7 +24,7 @@ func linkRoutes() map[string]string {
 	return map[string]string{
 		"POST tasks/*": "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field " +
 			"time_field decode after backoff batch delay deliver_at failure_task key max_attempts max_delay " +
-			"on_failure priority replace reuse_id timeout ttl unique" + replyParameters,
+			"labels on_failure priority replace reuse_id timeout ttl unique" + replyParameters,
 		"GET jobs/*":             "tenant wait",
 		"DELETE jobs/*":          "tenant",
 		"POST jobs/*/signals/*":  "tenant value decode" + replyParameters,

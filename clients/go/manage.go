@@ -144,12 +144,22 @@ type Counts struct {
 }
 
 // Counts counts the queue's jobs, including its dead letters.
-func (q *Queue) Counts(ctx context.Context) (Counts, error) {
+func (q *Queue) Counts(ctx context.Context) (Counts, error) { return q.CountsOf(ctx, Filter{}) }
+
+// CountsOf counts the jobs that have the filter's Labels, up to 100,000. With those, the filter may also have a Tenant.
+func (q *Queue) CountsOf(ctx context.Context, f Filter) (Counts, error) {
+	if f.State != "" || f.Task != "" || (f.Tenant != "" && f.Labels == nil) {
+		return Counts{}, invalidf("CountsOf takes only Labels, and with those a Tenant")
+	}
+	labels, err := f.labels()
+	if err != nil {
+		return Counts{}, err
+	}
 	var reply struct {
 		Counts Counts
 		Paused bool
 	}
-	err := q.call(ctx, "LIST", apiRequest{View: viewSummary}, &reply)
+	err = q.call(ctx, "LIST", apiRequest{View: viewSummary, Tenant: f.Tenant, Labels: labels}, &reply)
 	reply.Counts.Paused = reply.Paused
 	return reply.Counts, err
 }
@@ -157,12 +167,36 @@ func (q *Queue) Counts(ctx context.Context) (Counts, error) {
 // A Filter selects the jobs that match each of its fields that is not empty. State is one of those of [Info].
 type Filter struct {
 	State, Task, Tenant string
-	// AllTenants lets [Queue.Cancel] and [Queue.Purge] run without a Tenant, also in a queue that has no tenants.
+	// Labels are those that a job must all have, such as &Labels{"order": "17"}. They must not be empty.
+	Labels *Labels
+	// AllTenants lets [Queue.Cancel], [Queue.Purge] and [Queue.RedriveMatching] run without a Tenant, also in a queue
+	// that has no tenants.
 	AllTenants bool
-	// Permanent makes those two keep nothing for an undo. They need it for more than a million jobs.
+	// Permanent makes the first two keep nothing for an undo. They need it for more than a million jobs.
 	Permanent bool
 	// SkipFailureTasks allows [Queue.Purge] in a queue that has failure tasks.
 	SkipFailureTasks bool
+}
+
+// labels returns the labels that a request selects.
+func (f Filter) labels() (Labels, error) {
+	if f.Labels == nil {
+		return nil, nil //nolint:nilnil // no condition
+	}
+	if len(*f.Labels) == 0 {
+		return nil, invalidf("the filter's Labels are empty, which would select every job; give a label, or leave them nil")
+	}
+	return *f.Labels, f.Labels.validate()
+}
+
+// selection returns the conditions of a call that changes jobs, without the state.
+func (f Filter) selection(call string) (apiRequest, error) {
+	if f.AllTenants == (f.Tenant != "") {
+		return apiRequest{}, invalidf("the filter of a %s needs either a Tenant, or AllTenants for the jobs of the whole queue",
+			call)
+	}
+	labels, err := f.labels()
+	return apiRequest{Task: f.Task, Tenant: f.Tenant, Labels: labels, AllTenants: f.AllTenants && labels != nil}, err
 }
 
 // requests returns one request for each place that may hold the jobs: the queue itself, and the view of ended jobs.
@@ -241,10 +275,14 @@ type listPage struct {
 
 // list calls visit for each job that matches the filter, until visit returns false.
 func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, tenantToken int) bool) error {
+	labels, err := f.labels()
+	if err != nil {
+		return err
+	}
 	requests := f.requests()
 	for i := range requests {
 		request := requests[i]
-		request.Limit, request.withData = pageSize, true
+		request.Labels, request.Limit, request.withData = labels, pageSize, true
 		for reply := (listPage{Next: 1}); reply.Next != 0; {
 			request.From, reply = reply.Next, listPage{TenantToken: q.client.tenantTokens[q.name]}
 			if err := q.call(ctx, "LIST", request, &reply); err != nil {
@@ -273,9 +311,26 @@ func (q *Queue) RedriveWith(ctx context.Context, task string, options RedriveOpt
 	return reply.Redriven, reply.Skipped, err
 }
 
+// RedriveMatching is [Queue.RedriveWith] for the dead jobs that match a filter, which needs a Tenant or AllTenants.
+func (q *Queue) RedriveMatching(ctx context.Context, f Filter, options RedriveOptions) (redriven, skipped int, err error) {
+	if f.State != "" && f.State != stateDead {
+		return 0, 0, invalidf("only dead jobs can be redriven: remove the filter's State")
+	}
+	request, err := f.selection("redrive")
+	if err != nil {
+		return 0, 0, err
+	}
+	request.extraTime = longRequest
+	reply, err := q.sendRedrive(ctx, &request, options)
+	return reply.Redriven, reply.Skipped, err
+}
+
 // Cancel ends jobs and their descendants, starts their failure tasks, and returns the number of the jobs. It deletes dead
 // jobs. Without a state, it leaves running and dead jobs. Schedules stay, and so do failure jobs unless Task names them.
 // "holdfast queue undo" can resume the jobs.
+//
+// With Labels and without a state, running jobs end too, except for the one whose context ctx is. The call waits up to 30
+// seconds for their handlers, cancels what those have enqueued with the labels, and logs the jobs that still run.
 //
 // The filter needs a Tenant or AllTenants, so that an empty variable cannot select the jobs of every tenant.
 func (q *Queue) Cancel(ctx context.Context, f Filter) (cancelled int, err error) {
@@ -286,39 +341,46 @@ func (q *Queue) Cancel(ctx context.Context, f Filter) (cancelled int, err error)
 }
 
 // Purge is like [Queue.Cancel], but discards the jobs: no failure task starts, and their IDs are free again. In a queue
-// with failure tasks, the filter therefore needs SkipFailureTasks, unless its state is "dead".
+// with failure tasks, the filter therefore needs SkipFailureTasks, unless its state is "dead". It leaves running jobs even
+// with Labels.
 func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 	return q.remove(ctx, "purge", f)
 }
 
 // removalOptions make the requests of a cancel or a purge one removal.
 type removalOptions struct {
-	Token            string            `json:"token"`
-	More             bool              `json:"more"`
-	Total            int               `json:"total"`
-	Selection        map[string]string `json:"selection,omitzero"`
-	Task             string            `json:"task"`
-	Permanent        bool              `json:"permanent"`
-	SkipFailureTasks bool              `json:"skip_failure_tasks"`
+	Token            string      `json:"token"`
+	More             bool        `json:"more"`
+	Total            int         `json:"total"`
+	Selection        *apiRequest `json:"selection,omitzero"`
+	Task             string      `json:"task"`
+	Permanent        bool        `json:"permanent"`
+	SkipFailureTasks bool        `json:"skip_failure_tasks"`
+}
+
+func (f Filter) newRemoval(labels Labels) *removalOptions {
+	options := &removalOptions{Token: rand.Text(), Task: f.Task, Permanent: f.Permanent, SkipFailureTasks: f.SkipFailureTasks}
+	if f.State == "" {
+		options.Selection = &apiRequest{Task: f.Task, Tenant: f.Tenant, Labels: labels}
+	}
+	return options
 }
 
 func (q *Queue) remove(ctx context.Context, action string, f Filter) (removed int, _ error) {
-	if f.AllTenants == (f.Tenant != "") {
-		return 0, invalidf("the filter of a %s needs either a Tenant, or AllTenants for the jobs of the whole queue", action)
+	selection, err := f.selection(action)
+	if err != nil {
+		return 0, err
+	}
+	if action == "cancel" && f.Labels != nil && f.State == "" {
+		return q.cancelByLabel(ctx, selection, f.newRemoval(selection.Labels))
 	}
 	searches := f.requests()
 	for i := range searches {
-		search := searches[i]
-		options := &removalOptions{
-			Token:            rand.Text(),
-			Task:             f.Task,
-			Permanent:        f.Permanent,
-			SkipFailureTasks: f.SkipFailureTasks,
-		}
+		search, options := searches[i], f.newRemoval(selection.Labels)
+		search.Labels, search.AllTenants = selection.Labels, selection.AllTenants
 		switch f.State {
 		case "":
 			search.View = viewPending
-			options.Selection = map[string]string{"task": f.Task, "tenant": f.Tenant}
 		case stateDone, stateCancelled:
 			search.View = "" // for the server's error about the state
 		}
@@ -347,22 +409,30 @@ func (q *Queue) remove(ctx context.Context, action string, f Filter) (removed in
 }
 
 // search returns the pages of a SEARCH that have sequences.
-func (q *Queue) search(ctx context.Context, request apiRequest) (found [][]uint64, _ error) {
-	for reply := (listPage{Next: 1}); reply.Next != 0; {
-		request.From = reply.Next
-		request.To = reply.To
-		reply = listPage{}
+func (q *Queue) search(ctx context.Context, request apiRequest) ([][]uint64, error) {
+	found, _, err := q.searchToLast(ctx, request)
+	return found, err
+}
+
+// searchToLast also returns the highest sequence that the search covers.
+func (q *Queue) searchToLast(ctx context.Context, request apiRequest) (found [][]uint64, last int, _ error) {
+	for request.From = 1; request.From != 0; {
+		var reply listPage
 		if err := q.call(ctx, "SEARCH", request, &reply); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
+		request.From, request.To = reply.Next, reply.To
 		if len(reply.Seqs) > 0 {
 			found = append(found, reply.Seqs)
 		}
 	}
-	return found, nil
+	return found, request.To, nil
 }
 
-type bulkReply struct{ Changed int }
+type bulkReply struct {
+	Changed  int
+	Stopping []uint64 // the cancelled jobs that still run
+}
 
 // call sends a management request. If the queue does not exist, it declares the queue and repeats the request.
 func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply any) error {

@@ -57,6 +57,15 @@ func (t *TenantHandle) Configure(ctx context.Context, s TenantSettings) error {
 	if s.Service != "" && (s.Weight != 0 || s.MaxJobs != 0) {
 		return invalidf("a weight and a limit of stored jobs cover the whole queue: set them without a service")
 	}
+	patch, err := s.patch("TenantDefault")
+	if err != nil {
+		return err
+	}
+	return t.configure(ctx, s.Service, patch)
+}
+
+// patch returns the changes as the server takes them. Its errors name the constant that restores a default.
+func (s *TenantSettings) patch(defaultName string) (map[string]any, error) {
 	patch := map[string]any{}
 	for _, field := range []struct {
 		name, key       string
@@ -72,7 +81,7 @@ func (t *TenantHandle) Configure(ctx context.Context, s TenantSettings) error {
 		case field.value == TenantDefault:
 			patch[field.key] = nil
 		case field.value < field.lowest || field.value > field.highest:
-			return invalidf("%s must be from 1 to %d, or TenantDefault, not %d", field.name, field.highest, field.value)
+			return nil, invalidf("%s must be from 1 to %d, or %s, not %d", field.name, field.highest, defaultName, field.value)
 		case field.value != 0:
 			patch[field.key] = field.value
 		}
@@ -82,7 +91,7 @@ func (t *TenantHandle) Configure(ctx context.Context, s TenantSettings) error {
 	} else if s.Rate != "" {
 		patch["rate"] = s.Rate
 	}
-	return t.configure(ctx, s.Service, patch)
+	return patch, nil
 }
 
 // configure merges a patch into the tenant's settings. A nil patch removes them.

@@ -15,6 +15,9 @@ import (
 // resultWait is how long one request waits for a job to end. A request that a leader change loses costs that much time.
 const resultWait = 5 * time.Second
 
+// hdrCaller lets the server reject a handler's wait for a job that needs the handler's slot.
+const hdrCaller = "X-Holdfast-Caller"
+
 // A Ref refers to an enqueued job, also after a redrive. Its requests can reach the jobs of all tenants of the queue, so
 // permit them only to trusted applications.
 type Ref[A, R any] struct {
@@ -93,7 +96,8 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 // Result waits until the job has ended, or ctx has, and returns the result. It waits through retries and outages. If the
 // job is dead or cancelled, the error is a [*JobError]. If ctx ends first, the error wraps that of ctx, and says what the
 // job was waiting for. A queue without a worker is also logged, once. If the job is done, but its result was too large or
-// not JSON, the error matches [ErrResultLost].
+// not JSON, the error matches [ErrResultLost]. With the context of a handler, it is [ErrRejected] if the job needs the slot
+// that the handler holds under a [Queue.Limit].
 func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
 	var none R
 	info, err := r.awaitEnd(ctx)
@@ -120,11 +124,11 @@ func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInf
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/2)))
 		defer cancel()
 	}
-	job := r.origin()
-	// A shared request needs a valid task and the job's sequence, and checks no tenant.
-	if r.byID != nil || r.tenant != nil || r.task.template.err != nil {
+	job, caller := r.origin(), seqOfCaller(ctx, r.task.template.Queue)
+	// A shared request needs a valid task and the job's sequence, and checks neither a tenant nor a caller.
+	if r.byID != nil || r.tenant != nil || r.task.template.err != nil || caller != 0 {
 		var info jobInfo
-		if err := r.call(ctx, "INFO", apiRequest{}, &info); err != nil {
+		if err := r.call(ctx, "INFO", apiRequest{caller: caller}, &info); err != nil {
 			return nil
 		}
 		job = info.origin()
@@ -150,7 +154,7 @@ func (r *Ref[A, R]) awaitUnshared(ctx context.Context) (*jobInfo, error) {
 	var last jobInfo
 	for wait := firstWait(ctx); ; wait = resultWait {
 		var info jobInfo
-		err := r.call(ctx, "INFO", apiRequest{Wait: wait.String()}, &info)
+		err := r.call(ctx, "INFO", apiRequest{Wait: wait.String(), caller: seqOfCaller(ctx, r.task.template.Queue)}, &info)
 		switch {
 		case err != nil && ctx.Err() != nil && last.State == "":
 			return nil, ctx.Err()
@@ -284,8 +288,11 @@ type Info[A, R any] struct {
 	// State is "blocked" (by its key), "waiting" (for other jobs), "delayed", "ready", "running", "done", "dead" or
 	// "cancelled".
 	State string
-	// HeldBy is the reason why the job is not running, such as "time", "key", "signal", "hold" or "no_worker".
+	// HeldBy is the reason why the job is not running, such as "time", "key", "signal", "hold", "limit" or "no_worker".
 	HeldBy string
+	// Limit is set if HeldBy is "limit".
+	Limit  LimitWait
+	Labels Labels
 	// Attempts includes a running attempt, but no run that was suspended or snoozed.
 	Attempts, MaxAttempts int
 	// Due is when a delayed or held job may run.
@@ -378,6 +385,8 @@ type jobInfo struct {
 	Quota       string
 	PutOff      string `json:"put_off"`
 	QueueID     string `json:"queue_id"`
+	Limit       LimitWait
+	Labels      Labels
 
 	Unread  map[string]int
 	Journal journalPage
@@ -404,6 +413,8 @@ func (j *jobInfo) summary() string {
 		text += ", without a worker"
 	case j.Quota != "":
 		text += ", waiting for a full quota (" + j.Quota + ")"
+	case j.Limit.Name != "":
+		text += ", waiting for the limit " + j.Limit.Name + " (" + j.Limit.Bound + ")"
 	case j.PutOff != "":
 		text += ", put off (" + j.PutOff + ")"
 	case j.HeldBy != "":
@@ -433,7 +444,7 @@ func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 		Seq: job.Seq, ID: job.ID, Tenant: job.Tenant, Key: job.Key, Priority: job.Priority, State: job.State,
 		HeldBy: job.HeldBy, Attempts: job.Attempts, MaxAttempts: job.MaxAttempts, Enqueued: job.Published, Due: job.Due,
 		Started: job.Started, Ended: job.Ended, Worker: job.Worker, Progress: job.Progress, Unread: job.Unread,
-		ScheduledAt: job.ScheduledAt, ArgsOmitted: len(job.Data) < job.Size,
+		ScheduledAt: job.ScheduledAt, ArgsOmitted: len(job.Data) < job.Size, Limit: job.Limit, Labels: job.Labels,
 		StepsTruncated: job.CheckpointTruncated || job.Journal.Omitted > 0,
 	}
 	if !job.HeldUntil.IsZero() {

@@ -192,6 +192,9 @@ func (t *Task[A, R]) prepareJob(c *Client, job *Request, args *A, options ...[]O
 	job.headers = slices.Clone(job.headers)
 	for _, list := range options {
 		for _, option := range list {
+			if labels, fits := option.(labelsFor[A]); fits {
+				option = labels(*args)
+			}
 			option.apply(job)
 		}
 	}

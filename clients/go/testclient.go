@@ -36,6 +36,7 @@ func NewTestClient(options ...ClientOption) *TestClient {
 	m := &memory{
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
 		holds:   memoryHolds{},
+		limits:  map[string]memoryLimits{},
 		tenants: memoryTenants{},
 		options: map[taskName]headers{},
 	}
@@ -120,6 +121,7 @@ type memory struct {
 	paused     map[string]bool
 	options    map[taskName]headers // of the tasks whose handlers it has been given
 	holds      memoryHolds
+	limits     map[string]memoryLimits
 	tenants    memoryTenants
 	batchRules batchRules
 	schedules  memorySchedules
@@ -233,12 +235,16 @@ func (m *memory) storeJob(request *Request) {
 	}
 }
 
-// checkNames rejects a job that has the ID of another task's job, or the key that its parent holds. original may be nil.
+// checkNames rejects a job that has the ID of another task's job, too many labels, or the key that its parent holds.
+// original may be nil.
 func (m *memory) checkNames(job, original *memoryJob) error {
 	if original != nil && original.task != job.task {
 		text := fmt.Sprintf("the ID belongs to job %d of another task, %q: give each task its own IDs",
 			original.Seq, original.task)
 		return (&apiError{Reason: "id_taken", Description: text}).classify(job.queue)
+	}
+	if len(job.Labels) > maxLabels {
+		return rejectedf("with those of its parent, there are %d labels: use at most %d", len(job.Labels), maxLabels)
 	}
 	if parent := m.parentOf(job); parent != nil && job.Key != "" && parent.heldKey == job.Key {
 		return rejectedf("the child has the key of its parent, job %d: give it another key, or none", parent.Seq)
@@ -283,6 +289,11 @@ func (m *memory) newJob(r *Request) *memoryJob {
 	if token := m.client.tenantTokens[r.Queue]; token > 0 && r.tenantInSubject {
 		job.Tenant = strings.Split(r.subject, ".")[token-1]
 		job.headers = job.headers.with(hdrTenant, job.Tenant)
+	}
+	job.Labels = parseLabels(r.Header(hdrLabels))
+	if parent := m.parentOf(job); parent != nil && parent.Labels != nil {
+		job.Labels = job.Labels.over(parent.Labels)
+		job.headers = slices.Clone(job.headers).with(hdrLabels, toJSON(job.Labels))
 	}
 	declaredPriority := m.options[taskName{r.Queue, r.Task}].get(hdrPriority)
 	if priority, err := strconv.Atoi(cmp.Or(r.Header(hdrPriority), declaredPriority)); err == nil {

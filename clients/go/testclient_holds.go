@@ -10,9 +10,12 @@ type memoryHolds map[string]map[holdTarget]time.Time
 
 type holdTarget struct{ scope, tenant string }
 
-// add applies the header of a job's reply.
-func (h memoryHolds) add(job *memoryJob, header string, now time.Time) {
+// add applies the header of a job's reply. The hold of a limit is stored, but holds no job back.
+func (h memoryHolds) add(job *memoryJob, header string, now time.Time, limits memoryLimits) {
 	scope, span, _ := strings.Cut(header, " ")
+	if scope == scopeLimit && !limits.cover(job.task) {
+		scope = scopeTenant
+	}
 	target := holdTarget{scope: scope}
 	if scope == scopeTenant {
 		target.tenant = job.Tenant

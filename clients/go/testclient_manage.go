@@ -32,13 +32,19 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 		return q.eraseAll(request), nil
 	case request.View == viewTenants:
 		return q.describeTenant(request.Tenant), nil
+	case request.View == viewLimits:
+		return q.limits[q.name].describe(request)
 	case verb == "BULK":
 		return q.removeAll(request)
 	case request.State == stateSchedule:
 		return q.listSchedules(request.Tenant), nil
 	}
-	var found listPage
-	counts := map[string]int{stateDead: len(q.deadLetters(&apiRequest{}))}
+	return q.listJobs(request), nil
+}
+
+func (q memoryQueue) listJobs(request *apiRequest) any {
+	found := listPage{To: len(q.jobs)}
+	counts := map[string]int{stateDead: len(q.deadLetters(request))}
 	for _, job := range q.selectJobs(request) {
 		listed := listedJob{jobInfo: *q.describeJob(job), Subject: q.name + "." + job.task}
 		listed.Result = nil
@@ -50,9 +56,9 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 		counts[listed.State]++
 	}
 	if request.View == viewSummary {
-		return map[string]any{"counts": counts, "paused": q.paused[q.name]}, nil
+		return map[string]any{"counts": counts, "paused": q.paused[q.name]}
 	}
-	return found, nil
+	return found
 }
 
 // removeAll cancels or purges jobs, or deletes their dead letters.
@@ -63,13 +69,21 @@ func (q memoryQueue) removeAll(request *apiRequest) (reply bulkReply, _ error) {
 		return reply, rejectedf("the queue has failure tasks, which a purge does not start: use cancel to start them, " +
 			"or purge with the option to skip failure tasks")
 	}
-	for _, seq := range slices.Backward(request.Seqs) {
+	seqs := request.Seqs
+	if request.SecondPass != nil {
+		for _, job := range q.selectJobs(request.SecondPass) {
+			seqs = append(seqs, job.Seq)
+		}
+	}
+	for _, seq := range slices.Backward(seqs) {
 		job := q.jobs[seq-1]
 		switch {
 		case job.State == stateDead:
 			job.letterDeleted = true
 		case job.failureOf != nil && job.task != request.Removal.Task:
 			continue
+		case !request.Children:
+			q.cancelOne(job, "")
 		default:
 			if purges {
 				q.markPurged(job)
@@ -91,24 +105,39 @@ func (m *memory) markPurged(job *memoryJob) {
 	}
 }
 
+// checkOwnRate validates the rate in the settings of a tenant, a limit or a value.
+func checkOwnRate(patch map[string]any) error {
+	if rate, ok := patch["rate"].(string); ok && rate != "unlimited" {
+		return checkRate(rate)
+	}
+	return nil
+}
+
+func checkRate(rate string) error {
+	number, unit, _ := strings.Cut(rate, "/")
+	count, _ := strconv.Atoi(number)
+	period := cmp.Or(parseDuration(unit), parseDuration("1"+unit))
+	if count < 1 || count > 1e6 || unit == "" || duration.CheckRate("1/"+unit) != nil ||
+		period < time.Second || period > 24*time.Hour {
+		return rejectedf("invalid rate %.64q: use count/period, such as 100/1s, with a period from 1s to 24h", rate)
+	}
+	return nil
+}
+
 func (q memoryQueue) configure(request *apiRequest) error {
-	settings := maps.Collect(maps.All(request.Consumer))
+	limits, err := q.limits[q.name].with(request.Limits)
 	for _, patch := range request.Tenants {
-		if patch["rate"] != "unlimited" {
-			settings["rate"] = patch["rate"]
-		}
+		err = cmp.Or(err, checkOwnRate(patch))
 	}
-	for key, value := range settings {
+	for key, value := range request.Consumer {
 		if rate, ok := value.(string); ok && strings.HasSuffix(key, "rate") {
-			number, unit, _ := strings.Cut(rate, "/")
-			count, _ := strconv.Atoi(number)
-			period := cmp.Or(parseDuration(unit), parseDuration("1"+unit))
-			if count < 1 || count > 1e6 || unit == "" || duration.CheckRate("1/"+unit) != nil ||
-				period < time.Second || period > 24*time.Hour {
-				return rejectedf("invalid rate %.64q: use count/period, such as 100/1s, with a period from 1s to 24h", rate)
-			}
+			err = cmp.Or(err, checkRate(rate))
 		}
 	}
+	if err != nil {
+		return err
+	}
+	q.limits[q.name] = limits
 	q.tenants.configure(q.name, request)
 	if request.Paused != nil {
 		q.paused[q.name] = *request.Paused
@@ -130,7 +159,7 @@ func (q memoryQueue) selectJobs(request *apiRequest) (jobs []*memoryJob) {
 		}
 		if job.queue == q.name && inView && job.Seq >= uint64(request.From) &&
 			meets(request.Task, job.task) && meets(request.Tenant, job.Tenant) &&
-			meets(request.State, q.describeJob(job).State) {
+			meets(request.State, q.describeJob(job).State) && maps.Equal(request.Labels.over(job.Labels), job.Labels) {
 			jobs = append(jobs, job)
 		}
 	}
@@ -138,7 +167,7 @@ func (q memoryQueue) selectJobs(request *apiRequest) (jobs []*memoryJob) {
 }
 
 func (q memoryQueue) deadLetters(of *apiRequest) []*memoryJob {
-	return q.selectJobs(&apiRequest{State: stateDead, View: viewEnded, Task: of.Task, Tenant: of.Tenant})
+	return q.selectJobs(&apiRequest{State: stateDead, View: viewEnded, Task: of.Task, Tenant: of.Tenant, Labels: of.Labels})
 }
 
 // findByUnique returns the unfinished job that has a unique name, or nil.

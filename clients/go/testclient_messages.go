@@ -81,7 +81,9 @@ func (m *memory) storeUnreadLetter(done *memoryJob) uint64 {
 	if len(messages) == 0 {
 		return 0
 	}
-	kept := []string{hdrTenant, hdrKey, hdrPriority, hdrMaxAttempts, hdrBackoff, hdrTimeout, hdrScheduledAt, hdrFailure}
+	kept := []string{
+		hdrTenant, hdrLabels, hdrKey, hdrPriority, hdrMaxAttempts, hdrBackoff, hdrTimeout, hdrScheduledAt, hdrFailure,
+	}
 	request := &Request{Queue: done.queue, Task: done.task, Args: done.Data, onFailure: done.onFailure}
 	request.headers = slices.DeleteFunc(slices.Clone(done.headers), func(h header) bool {
 		ofServer := strings.Contains(h.name, "Holdfast-") || strings.HasPrefix(h.name, "Nats-")

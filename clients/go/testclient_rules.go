@@ -61,6 +61,9 @@ func checkHeader(h header) (ok bool, accepts string) {
 			fmt.Sprintf("up to %d batch names of 1 to 255 bytes", most)
 	case hdrID, hdrKey, hdrUnique, hdrTenant:
 		return !isBadName(h.value), "a name of 1 to 255 bytes"
+	case hdrLabels:
+		labels := parseLabels(h.value)
+		return labels != nil && labels.validate() == nil, "a JSON object of up to four labels"
 	case "Nats-Ttl":
 		return h.value == "never" || parseDuration(h.value) >= time.Second, "a duration of at least 1s"
 	case hdrReplace, hdrReuseID, hdrOnFailure, hdrParent, hdrPosition, hdrEmpty, "Holdfast-Ack":

@@ -179,7 +179,7 @@ func (r *memoryRun) Send(sent *loop.Reply) {
 	r.mu.Lock()
 	sent.Answer = ""
 	if hold := sent.Header(loop.HeaderHold); hold != "" {
-		r.holds.add(r.stored, hold, r.now)
+		r.holds.add(r.stored, hold, r.now, r.limits[r.stored.queue])
 	}
 	sent.Answer = r.checkReplySize(sent)
 	if sent.Answer == "" {

@@ -199,6 +199,7 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 	request.Args = failed.Data
 	request.headers = append(slices.Clone(request.headers), header{hdrTenant, failed.Tenant},
 		header{hdrFailure, base64.StdEncoding.EncodeToString([]byte(toJSON(failure)))})
+	failed.Labels.apply(&request)
 	job := m.newJob(&request)
 	job.failureOf = failed
 	if failed.runs > 0 {

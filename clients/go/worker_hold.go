@@ -17,6 +17,7 @@ const (
 
 	scopeTenant = "tenant"
 	scopeQueue  = "queue"
+	scopeLimit  = "limit"
 
 	// defaultHold is the length of a hold without a positive delay.
 	defaultHold = time.Second
@@ -40,8 +41,12 @@ func HoldTenant(err error, delay time.Duration) error { return loop.Hold(err, sc
 // HoldQueue is like [HoldTenant], for all jobs of the queue, or of the worker's service.
 func HoldQueue(err error, delay time.Duration) error { return loop.Hold(err, scopeQueue, delay) }
 
-// UseAttempt marks the error of [HoldTenant] or [HoldQueue], so that its job uses an attempt, and a step uses a try.
-// UseAttempt(nil) is nil.
+// HoldLimit is like [HoldTenant], for the jobs of all tenants that share this job's allowance under a [Queue.Limit]. If the
+// task has no limit, it holds the tenant.
+func HoldLimit(err error, delay time.Duration) error { return loop.Hold(err, scopeLimit, delay) }
+
+// UseAttempt marks the error of [HoldTenant], [HoldLimit] or [HoldQueue], so that its job uses an attempt, and a step uses
+// a try. UseAttempt(nil) is nil.
 func UseAttempt(err error) error { return loop.UseAttempt(err) }
 
 // ParseRetryAfter returns the delay in the value of the HTTP header Retry-After, which has seconds or an HTTP date. It

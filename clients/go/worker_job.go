@@ -155,10 +155,7 @@ func (j *Job) prepareRun(ctx context.Context, handler *Handler, now time.Time) {
 		j.Version = j.savedVersion(handler.options.version)
 	}
 	j.handler = handler
-	if j.Tenant != "" {
-		ctx = context.WithValue(ctx, callerKey{}, j)
-	}
-	j.lease.Begin(ctx, now.Add(timeout))
+	j.lease.Begin(context.WithValue(ctx, callerKey{}, j), now.Add(timeout))
 }
 
 // run calls the handler inside the middleware, and sends the outcome.

@@ -41,6 +41,9 @@ func (s *queueSetup) record(request *apiRequest) {
 	if len(request.Tenants) > 0 || request.TenantMaxJobs != 0 {
 		s.ofQueue.set("the settings of tenants", true)
 	}
+	for name, change := range request.Limits {
+		s.ofQueue.set("the limit "+name, change != nil)
+	}
 	for key, value := range request.Consumer {
 		name := strings.NewReplacer("holdfast.", "", "max_ack_pending", "max_running").Replace(key)
 		s.ofConsumer.set("the setting "+name, value != nil)

@@ -126,6 +126,7 @@ export class RetryError extends Error {
 
   /**
    * With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour.
+   * `"limit"` holds the jobs that share its allowance under a `Queue.limit`, or its tenant if its task has no limit.
    * `after` may then also be a date, or the value of the header `Retry-After`. If it is missing or not in the future, the hold lasts 1 s.
    *
    * A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and at
@@ -136,11 +137,14 @@ export class RetryError extends Error {
     options: {
       after?: number | string | Date | null | undefined;
       cause?: unknown;
-      hold: "tenant" | "queue";
+      hold: "tenant" | "limit" | "queue";
       usesAttempt?: true | undefined;
     },
   );
-  constructor(message: string, options: { after: Duration; cause?: unknown; hold?: "tenant" | "queue" | undefined });
+  constructor(
+    message: string,
+    options: { after: Duration; cause?: unknown; hold?: "tenant" | "limit" | "queue" | undefined },
+  );
   // A subclass may pass on its own options, in which `hold` means something else.
   constructor(message: string, options: { after: Duration; cause?: unknown });
   constructor(message: string, options: { after?: unknown; cause?: unknown; hold?: unknown; usesAttempt?: unknown }) {
@@ -159,7 +163,7 @@ export const holdOf = (error: unknown): unknown => (error instanceof RetryError 
 
 export const hasHold = (error: unknown): error is RetryError => holdOf(error) !== undefined;
 
-export const isHoldScope = (scope: unknown) => scope === "tenant" || scope === "queue";
+export const isHoldScope = (scope: unknown) => scope === "tenant" || scope === "limit" || scope === "queue";
 
 /** Whether an error is a hold that uses no attempt. */
 export const isHeld = (error: unknown): boolean => hasHold(error) && isHoldScope(holdOf(error)) && !(USES_ATTEMPT in error);

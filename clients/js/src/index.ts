@@ -8,6 +8,7 @@ export type { AnswerOutcome, Ask, AskOptions } from "./api/ask.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";
 export type { HoldfastOptions, Middleware } from "./api/options.js";
 export type { Job } from "./api/job.js";
+export type { LimitHandle, LimitInfo, LimitSettings } from "./api/limit-handle.js";
 export type {
   BacklogSettings,
   BurstSettings,
@@ -17,8 +18,10 @@ export type {
   PurgeFilter,
   QueueCounts,
   QueueSettings,
+  RedriveFilter,
   ScheduleInfo,
 } from "./api/manage.js";
+export type { Labels } from "./codec/labels.js";
 export type { EnqueueOptions, TaskOptions } from "./codec/options.js";
 export type { Duration } from "./runtime/duration.js";
 export type { Queue, WorkOptions } from "./api/queue.js";

@@ -1,5 +1,5 @@
 // The suite's command manage.
-import type { Queue, RunningWorker, TenantHandle } from "@holdfast-mq/client";
+import type { LimitHandle, Queue, RunningWorker, TenantHandle } from "@holdfast-mq/client";
 
 export const workers = new Map<string, RunningWorker>();
 
@@ -14,11 +14,21 @@ async function manageTenant(tenant: TenantHandle, call: string, fields: Record<s
   if (call === "configure") return tenant.configure({ maxRunning, rate, burst, weight, maxJobs, service });
   if (call === "pause" || call === "resume" || call === "erase") return tenant[call]();
   if (call === "redrive") return tenant.redrive(fields);
-  return JSON.parse(JSON.stringify(await tenant.info()).replace(/max([A-Z])/g, (_, c: string) => `max_${c.toLowerCase()}`));
+  return withWireNames(await tenant.info());
 }
 
+async function manageLimit(limit: LimitHandle, call: string, fields: Record<string, never>): Promise<unknown> {
+  const { max_running: maxRunning, ...others } = fields;
+  if (call === "configure") return limit.configure({ maxRunning, ...others });
+  return call === "pause" || call === "resume" || call === "remove" ? limit[call]() : withWireNames(await limit.info());
+}
+
+const withWireNames = (info: object): unknown =>
+  JSON.parse(JSON.stringify(info).replace(/max([A-Z])/g, (_, c: string) => `max_${c.toLowerCase()}`));
+
 export async function manage(queue: Queue, call: string, fields: Record<string, never>): Promise<unknown> {
-  const { of_tenant: tenant, ...others } = fields;
+  const { of_tenant: tenant, of_limit: limit, all_tenants: allTenants, ...others } = fields;
+  if (limit !== undefined) return manageLimit(queue.limit(...(limit as [string])), call, others);
   if (tenant !== undefined) return manageTenant(queue.tenant(tenant), call, others);
   switch (call) {
     case "configure":
@@ -39,7 +49,7 @@ export async function manage(queue: Queue, call: string, fields: Record<string, 
     case "counts":
     case "redrive":
     case "cancel":
-      return queue[call](fields);
+      return queue[call](allTenants === undefined ? others : { ...others, allTenants });
     case "purge": {
       const { skip_failure_tasks: skipFailureTasks, ...filter } = fields;
       return queue.purge({ ...filter, skipFailureTasks });

@@ -11,7 +11,10 @@ import { answer, ask, type AskCommand, listAsks } from "./asks.js";
 import { manage, workers } from "./manage.js";
 import { follow, type FollowCommand, stream } from "./output.js";
 
-interface Options extends Pick<EnqueueOptions, "id" | "priority" | "key" | "unique" | "tenant" | "batches" | "after"> {
+interface Options extends Pick<
+  EnqueueOptions,
+  "id" | "priority" | "key" | "unique" | "tenant" | "labels" | "batches" | "after"
+> {
   at?: string;
   delay_ms?: number;
   max_attempts?: number;
@@ -55,7 +58,7 @@ interface Command extends AskCommand, FollowCommand {
   run?: number;
   timeout_ms?: number;
   retry_ms?: number;
-  hold?: "tenant" | "queue";
+  hold?: "tenant" | "limit" | "queue";
   retry_after?: string | null;
   uses_attempt?: true;
   text: string;
@@ -261,11 +264,19 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
       return command.do === "all" ? Promise.all(calls) : Promise.race(calls);
     }
     case "map":
-      return job.map(command.name, queue.task<unknown>(command.task), command.items ?? []);
+      return job.map(command.name, queue.task<unknown>(command.task), command.items ?? [], {
+        labels: command.options?.labels,
+      });
     case "enqueue":
       return receipt(await queue.task<unknown>(command.task).enqueue(command.args, toOptions(command.options)));
     case "attempts":
       return { max: job.maxAttempts, last: job.lastAttempt, enqueued: job.enqueuedAt };
+    case "labels":
+      return job.labels;
+    case "manage":
+      return manage(queue, command.call, command.with ?? {});
+    case "result":
+      return handles.get(command.handle!)!.result();
     case "scheduled_at":
       return job.scheduledAt?.getTime() ?? 0;
     case "progress":
@@ -418,9 +429,9 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
     case "fan_out":
       return keep(await task("echo").fanOut(command.items ?? [], task("join"), {}));
     case "info": {
-      const { seq, state, attempts, steps, heldBy, dueAt } = await job().info();
+      const { seq, state, attempts, steps, heldBy, dueAt, labels, limit } = await job().info();
       const hold = heldBy === "hold" && { held_by: heldBy, due: dueAt };
-      return { seq, state, attempts, steps: steps.map((step) => step.name), ...hold };
+      return { seq, state, attempts, steps: steps.map((step) => step.name), ...hold, labels, limit };
     }
     case "result":
       return job().result();

@@ -225,6 +225,10 @@ def act(job: Job, action: Command) -> Any:
             return combine(job, action)
         case "attempts":
             return {"max": job.max_attempts, "last": job.last_attempt, "enqueued": job.enqueued_at.isoformat()}
+        case "labels":
+            return job.labels
+        case "manage" | "result":
+            return execute(action)
         case "scheduled_at":
             return round(job.scheduled_at.timestamp() * 1000) if job.scheduled_at else 0
         case "progress":
@@ -273,6 +277,8 @@ async def aact(job: Job, action: Command) -> Any:
             await acombine(job, action)
         case "race":
             return await next(asyncio.as_completed([aact(job, call) for call in action["calls"]]))
+        case "manage" | "result":
+            return await asyncio.to_thread(execute, action)
         case "await_stop":
             job.check()
             await asyncio.Event().wait()
@@ -642,21 +648,23 @@ def collect(jobs: Queue, method: str, fields: Command) -> list[Any]:
     return asyncio.run(gather()) if ASYNC else list(getattr(jobs, method)(**fields))
 
 
-def manage_tenant(tenant: object, call: str, fields: Command) -> Any:
-    value = invoke(tenant, call, **fields)
+def manage_handle(handle: object, call: str, fields: Command) -> Any:
+    value = invoke(handle, call, **fields)
     if call == "info":
         return dataclasses.asdict(value, dict_factory=lambda pairs: {k: v for k, v in pairs if v is not None})
     return value and value._asdict()
 
 
 def manage(jobs: Queue, call: str, fields: Command) -> Any:
+    if "of_limit" in fields:
+        return manage_handle(jobs.limit(*fields.pop("of_limit")), call, fields)
     if "of_tenant" in fields:
-        return manage_tenant(jobs.tenant(fields.pop("of_tenant")), call, fields)
+        return manage_handle(jobs.tenant(fields.pop("of_tenant")), call, fields)
     if "history_ms" in fields:
         fields["history"] = f"{fields.pop('history_ms')}ms"
     match call:
         case "counts":
-            return vars(invoke(jobs, call))
+            return vars(invoke(jobs, call, **fields))
         case "redrive":
             return invoke(jobs, call, **fields)._asdict()
         case "jobs":
@@ -741,7 +749,8 @@ def execute(command: Command) -> Any:
     if command["do"] == "info":
         info = invoke(handle, "info")
         hold = {"held_by": "hold", "due": info.due.isoformat()} if info.held_by == "hold" else {}
-        return {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)} | hold
+        facts = {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)} | hold
+        return facts | ({"labels": info.labels} if info.labels else {}) | ({"limit": vars(info.limit)} if info.limit else {})
     if command["do"] in ("signal", "send"):
         options = {"id": command["message_id"]} if command.get("message_id") else {}
         return {"duplicate": not invoke(handle, command["do"], command["name"], command.get("value"), **options)}

@@ -61,7 +61,7 @@ export class Enqueuer implements ChildTask {
   }
 
   /** Checks the members of a batch that keeps their results, and returns the function that stores them. */
-  async prepareBatch(items: readonly unknown[], { tenant, parent, begun }: BatchOptions): Promise<StartBatch> {
+  async prepareBatch(items: readonly unknown[], { tenant, parent, begun, labels }: BatchOptions): Promise<StartBatch> {
     const { name, defaults } = this.definition;
     const own = defaults["Holdfast-Tenant"];
     if (own && own !== tenant && !begun) {
@@ -69,7 +69,8 @@ export class Enqueuer implements ChildTask {
       const remedy = parent ? "enqueue the jobs of other tenants in a step" : "give the join the same";
       throw invalid(`task ${name} has the tenant "${own}", but ${other}; remove that tenant, or ${remedy}`);
     }
-    const drafts = await Promise.all(items.map(async (item) => this.definition.draft(item, undefined, begun)));
+    const optionsOf = (item: unknown) => labels && { labels: typeof labels === "function" ? labels(item) : labels };
+    const drafts = await Promise.all(items.map(async (item) => this.definition.draft(item, optionsOf(item), begun)));
     return (batch) => this.#submitBatch(batch, drafts, tenant, parent);
   }
 

@@ -1,12 +1,14 @@
 import { decodeCheckpoint } from "../codec/checkpoint.js";
 import type { WireInfo } from "../codec/info.js";
 import { fromJson, type Json, type Stored } from "../codec/json.js";
+import type { Labels } from "../codec/labels.js";
 import { checkOptions, toMillis } from "../codec/options.js";
 import type { OutputPage } from "../codec/output.js";
 import { decodeResult, lostResult } from "../codec/results.js";
 import { fromBase64, taskOf, toBase64 } from "../codec/wire.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "../errors.js";
 import { onAbort } from "../runtime/abort.js";
+import { seqOfCaller } from "../runtime/caller.js";
 import type { Duration } from "../runtime/duration.js";
 import { randomUUID, setImmediate } from "../runtime/globals.js";
 import type { Receipt } from "../transport/producer.js";
@@ -29,8 +31,10 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   task: string;
   /** `blocked` is behind another job of its key, `waiting` for other jobs, and `delayed` for a time. */
   state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
-  /** Why it is not running, such as `time`, `key`, `signal`, `hold`, `no_worker` or `unreadable`. */
+  /** Why it is not running, such as `time`, `key`, `signal`, `hold`, `limit`, `no_worker` or `unreadable`. */
   heldBy: string | undefined;
+  /** The limit for which it waits. The `bound` is `paused`, `hold`, `max_running` or `rate`, and the last two have a `setting`. */
+  limit?: { name: string; value: string; bound: string; setting?: string } | undefined;
   /** Missing if they are not JSON, or with `argsOmitted`. */
   args: Json<Args> | undefined;
   /** Set if the arguments are too large to report. Lists, and jobs that are done or cancelled, have only up to 4 KiB. */
@@ -40,6 +44,8 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   /** Why the result of a job that is done was not stored. */
   resultError?: string;
   tenant: string | undefined;
+  /** Missing if it has none. */
+  labels?: Labels | undefined;
   key: string | undefined;
   priority: number;
   attempts: number;
@@ -100,10 +106,12 @@ export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantTo
     task: taskOf(job.subject, tenantToken),
     state: job.state,
     heldBy: job.held_by,
+    ...(job.limit && { limit: { value: "", ...job.limit } }),
     args: orUndefined(() => (whole ? fromJson(fromBase64(job.data), "") : undefined)) as Json<Args>,
     ...(!whole && { argsOmitted: true }),
     result: undefined,
     tenant: job.tenant,
+    ...(job.labels && { labels: job.labels }),
     key: job.key,
     priority: job.priority,
     attempts: job.attempts,
@@ -124,8 +132,9 @@ export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantTo
 }
 
 /** Says what a job is doing, and how its last attempt failed. */
-function describeState({ state, subject, held_by: heldBy, put_off: putOff, quota, errors }: WireInfo): string {
+function describeState({ state, subject, held_by: heldBy, put_off: putOff, quota, limit, errors }: WireInfo): string {
   if (quota) return `${subject} is ${state}, and waits for a full quota: ${quota}`;
+  if (limit) return `${subject} is ${state}, and waits for the limit ${limit.name} (${limit.bound})`;
   const why = heldBy === "no_worker" ? ", but no worker is running; start one, or check the queue's name" : "";
   const hold = heldBy && !why ? ` (held by: ${putOff ? `${heldBy}: ${putOff}` : heldBy})` : "";
   const error = errors?.at(-1)?.text?.split("\n", 1)[0];
@@ -187,6 +196,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
    *
    * @throws {JobFailedError} If the job is dead or was cancelled.
    * @throws {ResultLostError} If the job is done, but its result was too large or not JSON.
+   * @throws {HoldfastError} With the code `rejected` if the job needs the slot that the calling handler holds under a limit.
    */
   async result(options: { timeout?: Duration | undefined; signal?: AbortSignal | undefined } = {}): Promise<Stored<Result>> {
     checkOptions(options, ["timeout", "signal"]);
@@ -343,24 +353,25 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   async #end(signal: AbortSignal | undefined): Promise<Ending> {
     const { waits, client } = this.#queue;
+    const caller = seqOfCaller(this.#queue.name);
     if (waits.shouldShare && !client.fake) {
       const id = this.#id;
-      const isKnown = typeof id === "number" && !this.#mustCheckTenant;
-      const origin: Origin = isKnown ? (this.#origin ?? { seq: id }) : await this.#call("INFO", {}, { signal });
+      const isKnown = typeof id === "number" && !this.#mustCheckTenant && !caller;
+      const origin: Origin = isKnown ? (this.#origin ?? { seq: id }) : await this.#call("INFO", {}, { signal, caller });
       const ending = await waits.share(origin.seq, signal, origin.queue_id);
       if (ending) return ending;
       signal?.throwIfAborted();
     }
     waits.alone++;
-    return this.#endAlone(signal).finally(() => waits.alone--);
+    return this.#endAlone(signal, caller).finally(() => waits.alone--);
   }
 
-  async #endAlone(signal: AbortSignal | undefined): Promise<Ending> {
+  async #endAlone(signal: AbortSignal | undefined, caller: number | undefined): Promise<Ending> {
     // A worker in this process then acks first, and the server handles the wait during that commit.
     if (!this.#queue.client.fake) await new Promise((resolve) => setImmediate(resolve));
     for (let exists = this instanceof EnqueuedJob; ; exists = true) {
       try {
-        const job = await this.#call("INFO", { wait: `${WAIT}ms` }, { wait: WAIT, signal });
+        const job = await this.#call("INFO", { wait: `${WAIT}ms` }, { wait: WAIT, signal, caller });
         if (job.state === "done" || job.state === "dead" || job.state === "cancelled") return job;
       } catch (error) {
         // Without any answer so far, the address is more likely wrong than the server down.

@@ -1,4 +1,5 @@
 import { fromJson, type Json, type Stored } from "../codec/json.js";
+import { type ItemLabels, type Labels, labelsOf } from "../codec/labels.js";
 import type { StepOptions, WaitOptions } from "../codec/options.js";
 import type { LogLevel } from "../codec/output.js";
 import type { JobFailure } from "../codec/results.js";
@@ -91,6 +92,11 @@ export class Job {
 
   get tenant(): string | undefined {
     return this.headers["Holdfast-Tenant"];
+  }
+
+  /** Those of its enqueue, and for a child also those of its parent. */
+  get labels(): Labels {
+    return labelsOf(this.headers);
   }
 
   get key(): string | undefined {
@@ -300,11 +306,12 @@ export class Job {
     name: string,
     task: Task<Args, Result, Parsed>,
     items: readonly NoInfer<Args>[],
-    options: { settled: true },
+    options: { settled: true; labels?: ItemLabels<NoInfer<Args>> | undefined },
   ): Promise<Settled<Stored<Result>>[]>;
   /**
    * Runs a job of `task`, which must be in the same queue, for each item, and suspends this job until all have ended.
    *
+   * @param options `labels` add to those of this job, which the children inherit. A function gives each item its own.
    * @returns Their results, in the order of the items.
    * @throws {StepFailedError} If one has failed. Unless you catch it, this job dies too, and one redrive resumes both.
    */
@@ -312,13 +319,13 @@ export class Job {
     name: string,
     task: Task<Args, Result, Parsed>,
     items: readonly NoInfer<Args>[],
-    options?: { settled?: false },
+    options?: { settled?: false; labels?: ItemLabels<NoInfer<Args>> | undefined },
   ): Promise<Stored<Result>[]>;
   map(
     name: string,
     task: Task<unknown, unknown>,
     items: readonly unknown[],
-    options?: { settled?: boolean },
+    options?: { settled?: boolean; labels?: ItemLabels<unknown> | undefined },
   ): Promise<unknown> {
     return this.#run.durably("map", (workflow) => workflow.map(name, task.enqueuer, items, options));
   }

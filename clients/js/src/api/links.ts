@@ -1,3 +1,4 @@
+import { LABELS, type Labels, labelsHeader } from "../codec/labels.js";
 import { toMillis } from "../codec/options.js";
 import { type Headers, toBytes } from "../codec/wire.js";
 import { invalid } from "../errors.js";
@@ -15,12 +16,14 @@ export type LinkPath =
 /** A longer lifetime is most likely a point in time, and would make a link that never expires. */
 const MAX_SECONDS = 20 * 366 * 86_400;
 
+type Parameter = string | readonly string[] | Labels;
+
 const OF_REPLY = "reply reply_type echo_field redirect";
 const PARAMETERS: Record<string, string> = {
   "POST tasks/*":
     "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field time_field decode " +
     "after backoff batch delay deliver_at failure_task key max_attempts max_delay on_failure priority " +
-    `replace reuse_id timeout ttl unique ${OF_REPLY}`,
+    `labels replace reuse_id timeout ttl unique ${OF_REPLY}`,
   "GET jobs/*": "tenant wait",
   "DELETE jobs/*": "tenant",
   "POST jobs/*/signals/*": `tenant value decode ${OF_REPLY}`,
@@ -51,14 +54,14 @@ export class LinkSigner {
   /**
    * Returns a link for one request. Sign a job's links after enqueueing it, because a link does not reach a later job.
    *
-   * @param query The route's parameters. `topics` and `headers` are lists, and a signal's `value` is JSON text.
+   * @param query The route's parameters. `topics` and `headers` are lists, `labels` is an object, and a signal's `value` is JSON text.
    * @example await links.sign("GET", ["AGENTS", "jobs", job.seq, "events"], "1h", { topics: ["token"] })
    */
   async sign(
     method: "GET" | "POST" | "DELETE",
     path: LinkPath,
     lifetime: Duration,
-    query: Readonly<Record<string, string | readonly string[]>> = {},
+    query: Readonly<Record<string, Parameter>> = {},
   ): Promise<string> {
     if (!["GET", "POST", "DELETE"].includes(method))
       throw invalid(`a link's method must be GET, POST or DELETE, not ${method}`);
@@ -95,7 +98,7 @@ export class LinkSigner {
   async signTask<Args, Result, Parsed>(
     task: Task<Args, Result, Parsed>,
     lifetime: Duration,
-    query: Readonly<Record<string, string | number | boolean | readonly string[]>> = {},
+    query: Readonly<Record<string, number | boolean | Parameter>> = {},
   ): Promise<string> {
     if (!("definition" in Object(task))) throw invalid("signTask takes a task from queue.task or queue.workflow");
     if (Symbol.iterator in Object(query)) throw invalid("a link's query must be a plain object");
@@ -121,8 +124,8 @@ function checkRoute(method: string, path: LinkPath, names: string[]): void {
 }
 
 /** Returns the parameters with which the gateway sets these headers, such as max_attempts for Holdfast-Max-Attempts. */
-function toParameters(headers: Headers): Map<string, string | readonly string[]> {
-  const parameters = new Map<string, string | readonly string[]>();
+function toParameters(headers: Headers): Map<string, Parameter> {
+  const parameters = new Map<string, Parameter>();
   const ownHeaders: Headers = {};
   for (const [name, value] of Object.entries(headers)) {
     const option = /^(?:x-holdfast|holdfast|nats)-(.+)/.exec(name.toLowerCase())?.[1];
@@ -144,6 +147,7 @@ function encodeSegment(segment: unknown): string {
 function encodeParameter(name: string, value: unknown): string {
   if (["issued", "expires", "signature"].includes(name))
     throw invalid(`the signer sets the parameter ${name}; leave it out`);
+  if (name === "labels" && typeof value === "object") value = labelsHeader(value as Labels)[LABELS];
   const isList = name === "topics" || name === "headers";
   const values: unknown[] = isList ? [value].flat() : [value];
   if (values.length === 0 || values.some((text) => typeof text !== "string" || text === "")) {

@@ -1,9 +1,11 @@
 // The requests with which an application manages a queue.
 import type { WireInfo, WireSchedule } from "../codec/info.js";
 import { parse } from "../codec/json.js";
+import { checkLabels, type Labels } from "../codec/labels.js";
 import { checkOptions, toRetention } from "../codec/options.js";
 import { taskOf } from "../codec/wire.js";
 import { hasCode, invalid } from "../errors.js";
+import { seqOfCaller } from "../runtime/caller.js";
 import type { Duration } from "../runtime/duration.js";
 import { performance, randomUUID } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
@@ -52,11 +54,20 @@ export interface JobFilter<State = JobInfo["state"]> {
   /** A task or its name. */
   task?: string | { name: string } | undefined;
   tenant?: string | undefined;
+  /** A job must have all of these. */
+  labels?: Labels | undefined;
 }
+
+interface AllTenants {
+  /** Without `tenant`, `labels` may match the jobs of a tenant only if this is set. */
+  allTenants?: boolean | undefined;
+}
+
+export interface RedriveFilter extends Omit<JobFilter, "state">, AllTenants, RedriveOptions {}
 
 export type StoredState = Exclude<JobInfo["state"], "done" | "cancelled">;
 
-export interface CancelFilter extends JobFilter<StoredState> {
+export interface CancelFilter extends JobFilter<StoredState>, AllTenants {
   /** Keeps nothing for `holdfast queue undo`. More than a million jobs need this. */
   permanent?: boolean | undefined;
 }
@@ -87,6 +98,8 @@ export interface ScheduleInfo {
  */
 export const LONG = { wait: 60_000 };
 const PAGE = 256;
+/** The running jobs for which a cancel by label can wait. */
+const MAX_STOPPING = 1024;
 
 function toBurst(name: string, jobs: number | null | undefined): string | null | undefined {
   if (jobs === null || jobs === undefined) return jobs;
@@ -94,13 +107,17 @@ function toBurst(name: string, jobs: number | null | undefined): string | null |
   throw invalid(`${name} must be from 1 to 10,000, or null for none`);
 }
 
-function toConditions({ state, task, tenant }: JobFilter) {
+function toConditions({ state, task, tenant, labels, allTenants = false }: JobFilter & AllTenants) {
   const conditions = { state, task: (task as { name?: string } | undefined)?.name ?? task, tenant };
   // The server would read an empty condition as none, and select all jobs.
   for (const [name, value] of Object.entries(conditions)) {
     if (value !== undefined && (typeof value !== "string" || value === "")) throw invalid(`${name} must be a name`);
   }
-  return conditions;
+  if (labels !== undefined && Object.keys(checkLabels(labels)).length === 0)
+    throw invalid("labels is empty, which would select every job; give a label, or leave the key out");
+  if (allTenants !== false && (allTenants !== true || !labels || tenant))
+    throw invalid("allTenants must be true or false, needs labels, and cannot be combined with tenant");
+  return { ...conditions, labels, all_tenants: allTenants || undefined };
 }
 
 /** @internal */
@@ -155,15 +172,20 @@ export class Manager {
     await this.call("CONFIGURE", { paused });
   }
 
-  async counts(): Promise<QueueCounts> {
-    const reply = await this.call<{ counts?: Partial<QueueCounts>; paused?: boolean }>("LIST", { view: "summary" });
+  async counts(filter: Pick<JobFilter, "labels" | "tenant">): Promise<QueueCounts> {
+    checkOptions(filter, ["labels", "tenant"]);
+    this.#checkDefined("counts", filter, ["labels", "tenant"]);
+    if (filter.tenant && !filter.labels)
+      throw invalid("counts takes a tenant only with labels; queue.tenant(name).info() has a tenant's load");
+    const request = { ...toConditions(filter), view: "summary" };
+    const reply = await this.call<{ counts?: Partial<QueueCounts>; paused?: boolean }>("LIST", request);
     const { blocked = 0, waiting = 0, delayed = 0, ready = 0, running = 0, dead = 0 } = reply.counts ?? {};
     return { blocked, waiting, delayed, ready, running, dead, paused: reply.paused ?? false };
   }
 
   async *jobs(filter: JobFilter): AsyncGenerator<JobInfo> {
-    checkOptions(filter, ["state", "task", "tenant"]);
-    this.#checkDefined("jobs", filter, ["tenant"]);
+    checkOptions(filter, ["state", "task", "tenant", "labels"]);
+    this.#checkDefined("jobs", filter, ["tenant", "labels"]);
     const { state } = filter;
     const views =
       state === "dead" ? [undefined, "ended"] : [state === "done" || state === "cancelled" ? "ended" : undefined];
@@ -196,34 +218,34 @@ export class Manager {
     }
   }
 
-  async redrive(
-    filter: Pick<JobFilter, "task"> & RedriveOptions,
-    tenant?: string,
-  ): Promise<{ redriven: number; skipped: number }> {
-    checkOptions(filter, ["task", "retryFailed", "restart", "replay", "relatives"]);
-    this.#checkDefined("redrive", filter, ["task"]);
-    const request = { ...toConditions(filter), tenant, ...toRedriveFields(filter) };
+  async redrive(filter: RedriveFilter, tenant?: string): Promise<{ redriven: number; skipped: number }> {
+    const known = ["task", "labels", "retryFailed", "restart", "replay", "relatives"] as const;
+    checkOptions(filter, tenant ? [...known] : [...known, "tenant", "allTenants"]);
+    this.#checkDefined("redrive", filter, ["task", "tenant", "labels"]);
+    const request = { ...toConditions({ tenant, ...filter }), ...toRedriveFields(filter) };
     const reply = await this.call<RedriveReply>("REDRIVE", request, LONG);
     logWarnings(this.queue, reply);
     return { redriven: reply.redriven, skipped: reply.skipped };
   }
 
   async remove(action: "cancel" | "purge", filter: PurgeFilter): Promise<number> {
-    const known = ["state", "task", "tenant", "permanent"] as const;
+    const known = ["state", "task", "tenant", "labels", "allTenants", "permanent"] as const;
     checkOptions(filter, action === "purge" ? [...known, "skipFailureTasks"] : [...known]);
-    this.#checkDefined(action, filter, ["state", "task", "tenant"]);
-    const { state, task, tenant } = toConditions(filter);
+    this.#checkDefined(action, filter, ["state", "task", "tenant", "labels"]);
+    const conditions = toConditions(filter);
+    const { state, task, tenant, labels } = conditions;
     const { permanent = false, skipFailureTasks = false } = filter;
     if (typeof permanent !== "boolean" || typeof skipFailureTasks !== "boolean") {
       throw invalid("permanent and skipFailureTasks must be true or false");
     }
-    const options = { task, permanent, skip_failure_tasks: skipFailureTasks };
+    const selection = state ? undefined : { task, tenant, labels };
+    const options = { task, permanent, skip_failure_tasks: skipFailureTasks, selection };
+    if (action === "cancel" && labels && !state) return this.#cancelByLabel(conditions, options);
     let removed = 0;
     for (const view of state === "dead" ? [undefined, "ended"] : [state ? undefined : "pending"]) {
-      const pages = await this.search({ state, task, tenant, view });
+      const pages = await this.search({ ...conditions, view });
       const isStored = view !== "ended";
-      const selection = state ? undefined : { task, tenant };
-      const removal = { ...options, token: randomUUID(), total: pages.flat().length, selection };
+      const removal = { ...options, token: randomUUID(), total: pages.flat().length };
       if (isStored && pages.length === 0) pages.push([]); // The server must still learn of the selection.
       // The newest go first, so that no job is released from behind its key.
       for (let seqs = pages.pop(); seqs; seqs = pages.pop()) {
@@ -233,6 +255,31 @@ export class Manager {
       }
     }
     return removed;
+  }
+
+  /** Cancels the running jobs too, and in a second pass what they enqueue before they stop. */
+  async #cancelByLabel(search: object, options: object): Promise<number> {
+    const caller = seqOfCaller(this.queue.name);
+    const replies: { seqs: number[]; to?: number }[] = [];
+    for await (const reply of this.#pages<{ seqs: number[] }>("SEARCH", search)) replies.push(reply);
+    const pages = replies.map(({ seqs }) => seqs.filter((seq) => seq !== caller)).filter((seqs) => seqs.length > 0);
+    // The caller may descend from one of the others.
+    const children = !replies.some(({ seqs }) => seqs.includes(caller ?? 0));
+    const removal = { ...options, token: randomUUID(), total: pages.flat().length };
+    const send = (fields: object) =>
+      this.call<{ changed: number; stopping?: number[] }>("BULK", { action: "cancel", children, removal, ...fields }, LONG);
+    const running: number[] = [];
+    let cancelled = 0;
+    for (const seqs of pages.reverse()) {
+      const { changed, stopping = [] } = await send({ seqs, removal: { ...removal, more: true } });
+      cancelled += changed;
+      running.push(...stopping);
+    }
+    const second_pass = { ...search, from: (replies[0]!.to ?? 0) + 1 };
+    const { changed, stopping = [] } = await send({ seqs: running.slice(0, MAX_STOPPING), second_pass });
+    const text = `${stopping.length} cancelled jobs still run, such as job ${stopping[0]}; cancel again if they enqueue further jobs`;
+    if (stopping.length > 0) this.queue.log.write("warn", `queue ${this.queue.name}: ${text}`);
+    return cancelled + changed;
   }
 
   /** Returns the pages of a SEARCH that have sequences. */
@@ -248,7 +295,7 @@ export class Manager {
   #checkDefined(call: string, filter: JobFilter, conditions: (keyof JobFilter)[]): void {
     const name = conditions.find((name) => name in filter && filter[name] === undefined);
     if (name === undefined) return;
-    const cause = `${call} got { ${name}: undefined }, which would select the jobs of every ${name}`;
+    const cause = `${call} got { ${name}: undefined }, which would select the jobs of every ${name.replace(/s$/, "")}`;
     throw invalid(`queue ${this.queue.name}: ${cause}; give a value, or leave the key out to mean all`);
   }
 

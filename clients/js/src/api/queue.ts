@@ -12,6 +12,7 @@ import { type AroundEnqueue, Enqueuer } from "./enqueuer.js";
 import { JobHandle, type JobInfo } from "./handle.js";
 import { type JobRef, readTenant, tenantOfRef } from "./reference.js";
 import type { Job } from "./job.js";
+import { LimitHandle } from "./limit-handle.js";
 import {
   type BacklogSettings,
   type BurstSettings,
@@ -22,9 +23,9 @@ import {
   Manager,
   type QueueCounts,
   type QueueSettings,
+  type RedriveFilter,
   type ScheduleInfo,
 } from "./manage.js";
-import type { RedriveOptions } from "./redrive.js";
 import { type Handler, Task } from "./task.js";
 import { TenantHandle } from "./tenant-handle.js";
 
@@ -141,6 +142,15 @@ export class Queue {
     return new TenantHandle(this.#manager.queue, name);
   }
 
+  /**
+   * Returns a handle that limits the jobs of some tasks, or those with one value of its label. It sends nothing.
+   *
+   * @example await queue.limit("sites").configure({ tasks: [fetchPage], by: "site", maxRunning: 3 })
+   */
+  limit(name: string, ...value: [value?: string]): LimitHandle {
+    return new LimitHandle(this.#manager, name, value);
+  }
+
   /** Keeps all workers from getting jobs until `resume`. Running jobs finish, and enqueues continue. */
   pause(): Promise<void> {
     return this.#manager.setPaused(true);
@@ -151,9 +161,9 @@ export class Queue {
     return this.#manager.setPaused(false);
   }
 
-  /** Counts the jobs by state, including the dead letters. */
-  counts(): Promise<QueueCounts> {
-    return this.#manager.counts();
+  /** Counts the jobs by state, including the dead letters. With `labels`, it counts up to 100,000 that have them all. */
+  counts(filter: Pick<JobFilter, "labels" | "tenant"> = {}): Promise<QueueCounts> {
+    return this.#manager.counts(filter);
   }
 
   /**
@@ -175,9 +185,7 @@ export class Queue {
   }
 
   /** Gives dead jobs new attempts. It skips those whose failure was handled, or whose ID or unique name another job has. */
-  redrive(
-    filter: Pick<JobFilter, "task"> | (Pick<JobFilter, "task"> & RedriveOptions) = {},
-  ): Promise<{ redriven: number; skipped: number }> {
+  redrive(filter: Pick<JobFilter, "task"> | RedriveFilter = {}): Promise<{ redriven: number; skipped: number }> {
     // Without the first member of the union, a call such as `queue[verb](filter)` would not compile.
     return this.#manager.redrive(filter);
   }
@@ -186,6 +194,9 @@ export class Queue {
    * Ends jobs and their descendants, starts their failure tasks, and returns the number of the jobs. It deletes dead jobs.
    * Without a state, it leaves running and dead jobs. Schedules stay, and so do failure jobs unless `task` names them.
    * `holdfast queue undo` can resume the jobs.
+   *
+   * With `labels` and without a state, running jobs end too, except for the caller's own. The call waits up to 30 s for their
+   * handlers, cancels what those have enqueued with the labels, and logs the jobs that still run.
    */
   cancel(filter: CancelFilter = {}): Promise<number> {
     return this.#manager.remove("cancel", filter);
@@ -193,7 +204,7 @@ export class Queue {
 
   /**
    * Like `cancel`, but discards the jobs: no failure task starts, and their IDs are free again. In a queue with failure
-   * tasks, the call therefore needs `skipFailureTasks`, unless its state is `"dead"`.
+   * tasks, the call therefore needs `skipFailureTasks`, unless its state is `"dead"`. It leaves running jobs even with `labels`.
    */
   purge(filter: PurgeFilter = {}): Promise<number> {
     return this.#manager.remove("purge", filter);

@@ -87,7 +87,7 @@ export class Task<Args, Result, Parsed = Args> {
    * Enqueues a job for each item, and then a job of `join` that runs when they are all done. Its handler reads their
    * results with `job.results`. Inside a workflow, use `job.map` instead.
    *
-   * @param options The options of the join. Its tenant is also that of the other jobs.
+   * @param options The options of the join. The other jobs get its tenant and its labels too.
    * @returns The job of `join`.
    */
   async fanOut<JoinArgs, JoinResult, JoinParsed>(
@@ -103,7 +103,10 @@ export class Task<Args, Result, Parsed = Args> {
     const batch = randomUUID();
     const last = await join.definition.draft(args, { ...options, after: [batch] });
     if (items.length === 0) last.headers["Holdfast-Empty"] = batch;
-    const start = await this.enqueuer.prepareBatch(items, { tenant: last.headers["Holdfast-Tenant"] });
+    const start = await this.enqueuer.prepareBatch(items, {
+      tenant: last.headers["Holdfast-Tenant"],
+      labels: options?.labels,
+    });
     await start(batch);
     return (await join.enqueuer.submit(last)) as EnqueuedJob<JoinArgs, JoinResult>;
   }

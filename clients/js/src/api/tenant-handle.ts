@@ -46,7 +46,8 @@ export interface TenantInfo extends TenantLimits {
   services: Record<string, TenantLimits>;
 }
 
-type WireLimits = Partial<Record<"max_running" | "burst", number>> & { rate?: string };
+/** @internal */
+export type WireLimits = Partial<Record<"max_running" | "burst", number>> & { rate?: string };
 type WireTenant = WireLimits &
   Pick<TenantInfo, "running" | "queued" | "jobs" | "weight"> & {
     max_jobs?: number;
@@ -61,7 +62,8 @@ const MAX_WAIT = 60_000;
 const POLL = 250;
 const PARTS = [{ state: "schedule" }, {}, { state: "dead", view: "ended" }, { view: "records" }];
 
-function toNumber(name: string, value: unknown, highest: number): unknown {
+/** @internal */
+export function toNumber(name: string, value: unknown, highest: number): unknown {
   if (value === null || value === undefined) return value;
   if (value === "unlimited" && name.startsWith("max")) return -1;
   if (typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= highest) return value;
@@ -69,7 +71,8 @@ function toNumber(name: string, value: unknown, highest: number): unknown {
 }
 
 const fromNumber = (limit: number | undefined) => (limit === -1 ? "unlimited" : limit);
-const toLimits = ({ max_running, rate, burst }: WireLimits): TenantLimits => ({
+/** @internal */
+export const toLimits = ({ max_running, rate, burst }: WireLimits): TenantLimits => ({
   maxRunning: fromNumber(max_running),
   rate,
   burst,
@@ -134,7 +137,7 @@ export class TenantHandle {
   }
 
   /** Like the queue's `redrive`, for the dead jobs of this tenant. */
-  redrive(filter: Pick<JobFilter, "task"> & RedriveOptions = {}): Promise<{ redriven: number; skipped: number }> {
+  redrive(filter: Pick<JobFilter, "task" | "labels"> & RedriveOptions = {}): Promise<{ redriven: number; skipped: number }> {
     return this.#manager.redrive(filter, this.name);
   }
 

@@ -13,6 +13,8 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   published: string;
   scheduled_at?: string;
   held_until?: string;
+  labels?: Record<string, string> | undefined;
+  limit?: { name: string; value?: string; bound: string; setting?: string };
   size?: number;
   dead_seq?: number;
   /** The job whose redrive has brought this one back. */

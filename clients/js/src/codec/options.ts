@@ -1,6 +1,7 @@
 import { invalid } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import type { Warn } from "../runtime/log.js";
+import { type Labels, labelsHeader } from "./labels.js";
 import type { Headers } from "./wire.js";
 
 /** The defaults for the jobs of a task. Each enqueue can override them. */
@@ -17,6 +18,8 @@ export interface TaskOptions {
   debounce?: { name: string; delay: Duration; maxWait?: Duration | undefined } | undefined;
   /** Workers are shared fairly between tenants. */
   tenant?: string | undefined;
+  /** Up to four names with values, by which `Queue.jobs`, `cancel` and limits find the job. They add to the task's own. */
+  labels?: Labels | undefined;
   /** After this many failed attempts the job is a dead letter. By default the queue decides. */
   maxAttempts?: number | undefined;
   /** The wait before the first retry. It doubles with each attempt, up to `max`. */
@@ -120,12 +123,15 @@ function batchList(header: string, names: readonly string[]): Headers {
   return names.length > 0 ? { [header]: names.join(",") } : {};
 }
 
-const HEADERS: { [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOptions[Name]>, warn: Warn) => Headers } = {
+const HEADERS: {
+  [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOptions[Name]>, warn: Warn, others: Headers) => Headers;
+} = {
   id: (id) => ({ "Holdfast-Id": id }),
   reuseId: (reuse): Headers => (reuse ? { "Holdfast-Reuse-Id": "true" } : {}),
   key: (key) => ({ "Holdfast-Key": key }),
   unique: (name) => ({ "Holdfast-Unique": name }),
   tenant: (tenant) => ({ "Holdfast-Tenant": tenant }),
+  labels: (labels, _, others) => labelsHeader(labels, others),
   maxAttempts: (count) => ({ "Holdfast-Max-Attempts": String(count) }),
   timeout: (timeout, warn) => ({ "Holdfast-Timeout": toSpan(timeout, "timeout", warn) }),
   ttl: (ttl, warn) => ({ "Nats-TTL": toSpan(ttl, "ttl", warn) }),
@@ -171,7 +177,7 @@ export function toHeaders(options: EnqueueOptions | undefined, warn: Warn, defau
   for (const name of Object.keys(options) as (keyof EnqueueOptions)[]) {
     if (!Object.hasOwn(HEADERS, name)) throw unknownOption(name, Object.keys(HEADERS));
     const value = options[name] ?? undefined;
-    if (value !== undefined) Object.assign(headers, HEADERS[name](value as never, warn));
+    if (value !== undefined) Object.assign(headers, HEADERS[name](value as never, warn, headers));
   }
   return headers;
 }

@@ -7,8 +7,8 @@ export const platform: {
   asyncHooks?: typeof import("node:async_hooks");
   /** Follows a step's function through its awaits. */
   stepScope?: { run<T>(scope: object, work: () => T): T; getStore(): object | undefined };
-  /** Follows the handler of a tenant's job through its awaits. */
-  callerScope?: { run<T>(caller: object, work: () => T): T; getStore(): { tenant?: string | undefined } | undefined };
+  /** Follows a job's handler through its awaits. */
+  callerScope?: { run<T>(caller: object, work: () => T): T; getStore(): object | undefined };
   /** Returns the hash in base64. */
   sha256?: (text: string) => string;
 } = {};

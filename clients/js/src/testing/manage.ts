@@ -1,10 +1,12 @@
 // The test client's answers to the requests of api/manage.ts.
 import type { WireInfo, WireSchedule } from "../codec/info.js";
-import { toMillis } from "../codec/options.js";
+import { type Labels, labelsOf } from "../codec/labels.js";
 import type { QueueState } from "../worker/queue.js";
 import { FakeHolds } from "./holds.js";
 import { finishes } from "./journal.js";
+import { FakeLimits, type LimitChange } from "./limits.js";
 import { descendants, forgetWork, redrive, type Relatives } from "./redrive.js";
+import { checkRate } from "./rules.js";
 import type { FakeSchedules } from "./schedules.js";
 import type { FakeJob } from "./server.js";
 import { FakeTenants, type TenantsRequest } from "./tenants.js";
@@ -12,7 +14,9 @@ import { FakeTenants, type TenantsRequest } from "./tenants.js";
 const PENDING = ["blocked", "waiting", "delayed", "ready"];
 
 export interface ManageRequest
-  extends Partial<Record<"state" | "view" | "task" | "tenant" | "unique", string | undefined>>, TenantsRequest {
+  extends
+    Partial<Record<"state" | "view" | "task" | "tenant" | "unique" | "name" | "value", string | undefined>>,
+    TenantsRequest {
   seq?: number;
   seqs?: number[];
   from?: number;
@@ -25,6 +29,11 @@ export interface ManageRequest
   restart?: boolean;
   replay?: boolean;
   consumer?: Record<string, unknown>;
+  limits?: Record<string, LimitChange | null>;
+  labels?: Labels | undefined;
+  all_tenants?: boolean;
+  children?: boolean;
+  second_pass?: ManageRequest;
 }
 
 interface Store extends Pick<Relatives, "jobs" | "dependencies" | "revive"> {
@@ -34,17 +43,16 @@ interface Store extends Pick<Relatives, "jobs" | "dependencies" | "revive"> {
   cancelTree(job: FakeJob): void;
 }
 
-function checkRate(rate: string): void {
-  const [, count = 0, period = "0"] = /^(\d+)\/(.+)$/.exec(rate) ?? [];
-  const millis = toMillis(period.replace(/^(?=[a-z])/i, "1"), "the period of a rate");
-  if (+count < 1 || +count > 1e6 || millis < 1000 || millis > 86_400_000) {
-    throw new Error(`invalid rate "${rate}": use count/period, such as 100/1s, with a period from 1s to 24h`);
-  }
-}
+const ALL_TENANTS_REQUIRED = {
+  err_code: 10003,
+  reason: "all_tenants_required",
+  description: 'the labels match the jobs of a tenant: name the tenant, or set "all_tenants"',
+};
 
 export class FakeManagement {
   readonly paused = new Set<QueueState>();
   readonly holds = new FakeHolds();
+  readonly limits = new FakeLimits();
   readonly tenants = new FakeTenants();
   readonly #deletedLetters = new Set<FakeJob>();
 
@@ -55,16 +63,24 @@ export class FakeManagement {
     if (verb === "CONFIGURE") return this.#configure(queue, request);
     if (verb === "LIST") return this.#list(queue, request);
     if (request.state === "schedule" && request.tenant) return this.#eraseSchedules(queue, request);
-    if (verb === "SEARCH") return { seqs: this.#select(queue, request).map(({ seq }) => seq) };
+    if (this.#lacksTenant(queue, verb === "REDRIVE" ? { ...request, state: "dead", view: "ended" } : request))
+      return { error: ALL_TENANTS_REQUIRED };
+    if (verb === "SEARCH") return { seqs: this.#select(queue, request).map(({ seq }) => seq), to: this.store.jobs.length };
     if (verb === "REDRIVE") return this.#redrive(queue, request);
     if (verb !== "BULK") return undefined;
-    const jobs = request.seqs!.map((seq) => this.store.jobs[seq - 1]!).reverse();
+    const { second_pass: search, seqs } = request;
+    const jobs = (search ? this.#select(queue, search) : seqs!.map((seq) => this.store.jobs[seq - 1]!)).reverse();
     if (request.erase) return { changed: jobs.map((job) => this.erase(job)).length };
     return { changed: this.#remove(queue, jobs, request) };
   }
 
+  #lacksTenant(queue: QueueState, request: ManageRequest): boolean {
+    if (!request.labels || request.tenant || request.all_tenants) return false;
+    return this.#select(queue, request).some(({ headers }) => headers["Holdfast-Tenant"]);
+  }
+
   /** Cancels or purges jobs, or deletes their dead letters. */
-  #remove(queue: QueueState, jobs: FakeJob[], { action, state, removal }: ManageRequest): number {
+  #remove(queue: QueueState, jobs: FakeJob[], { action, state, removal, children }: ManageRequest): number {
     const purges = action === "purge" && state !== "dead";
     if (purges && !removal?.skip_failure_tasks && queue.tasks.values().some(({ onFailure }) => onFailure)) {
       const remedy = "use cancel to start them, or purge with the option to skip failure tasks";
@@ -74,7 +90,8 @@ export class FakeManagement {
     for (const job of selected) {
       if (purges) for (const other of [job, ...descendants(job)]) other.purged ||= !other.end;
       if (state === "dead") this.#deletedLetters.add(job);
-      else this.store.cancelTree(job);
+      else if (children) this.store.cancelTree(job);
+      else if (!job.end) this.store.cancel(job);
     }
     return selected.length;
   }
@@ -107,19 +124,21 @@ export class FakeManagement {
       if (key.endsWith("rate") && value !== null) checkRate(value as string);
     for (const patch of Object.values(request.tenants ?? {}))
       if (typeof patch?.rate === "string" && patch.rate !== "unlimited") checkRate(patch.rate);
+    this.limits.configure(queue, request.limits);
     this.tenants.configure(queue, request);
     if (paused !== undefined) this.paused[paused ? "add" : "delete"](queue);
     if (paused === false) this.holds.lift(queue);
     return {};
   }
 
-  #select(queue: QueueState, { state, view, task, tenant }: ManageRequest): FakeJob[] {
+  #select(queue: QueueState, { state, view, task, tenant, labels = {}, from = 0 }: ManageRequest): FakeJob[] {
     if (state && view !== "ended" && ![...PENDING, "running", "dead"].includes(state)) {
       throw new Error(`invalid "state" "${state}": use ${PENDING.join(", ")}, running or dead`);
     }
     return this.store.jobs.filter((job) => {
       const inView = view === "records" ? job.end : !job.end !== (view === "ended") && !this.#deletedLetters.has(job);
-      if (job.queue !== queue || job.erased || job.purged || !inView) return false;
+      if (job.queue !== queue || job.erased || job.purged || !inView || job.seq < from) return false;
+      if (Object.entries(labels).some(([name, value]) => labelsOf(job.headers)[name] !== value)) return false;
       const info = this.store.info(job);
       const inState = view === "pending" ? PENDING.includes(info.state) : (state ?? info.state) === info.state;
       return inState && (task ?? job.task) === job.task && (tenant ?? info.tenant) === info.tenant;
@@ -128,8 +147,8 @@ export class FakeManagement {
 
   #list(queue: QueueState, request: ManageRequest): object {
     if (request.state === "schedule") return { jobs: [...this.#schedules(queue)] };
-    const jobs = this.#select(queue, request).filter(({ seq }) => seq >= (request.from ?? 0));
-    const infos = jobs.map((job) => this.store.info(job));
+    if (request.view === "limits") return this.limits.describe(queue, request.name, request.value);
+    const infos = this.#select(queue, request).map((job) => this.store.info(job));
     if (request.view === "tenants") {
       const count = (...states: string[]) => infos.filter(({ state }) => states.includes(state)).length;
       const load = { running: count("running"), queued: count("ready", "delayed", "waiting") };
@@ -137,7 +156,9 @@ export class FakeManagement {
     }
     if (request.view === "asks") return { jobs: infos.filter(({ asks }) => asks?.length) };
     if (request.view !== "summary") return { jobs: infos };
-    const counts: Record<string, number> = { dead: this.#select(queue, { state: "dead", view: "ended" }).length };
+    const counts: Record<string, number> = {
+      dead: this.#select(queue, { ...request, state: "dead", view: "ended" }).length,
+    };
     for (const { state } of infos) counts[state] = (counts[state] ?? 0) + 1;
     return { counts, paused: this.paused.has(queue) };
   }
@@ -153,8 +174,8 @@ export class FakeManagement {
   }
 
   #redrive(queue: QueueState, request: ManageRequest): object {
-    const { task, tenant, seq, relatives = true, retry_failed: retryFailed = false, replay = false } = request;
-    const letters = this.#select(queue, { state: "dead", view: "ended", task, tenant }).filter(
+    const { task, tenant, labels, seq, relatives = true, retry_failed: retryFailed = false, replay = false } = request;
+    const letters = this.#select(queue, { state: "dead", view: "ended", task, tenant, labels }).filter(
       (job) => !seq || seq === job.seq,
     );
     for (const job of letters)

@@ -1,6 +1,8 @@
 // The server's checks of a job, for the test client. The shared suite compares the two.
-import { isAmbiguous, parseDuration } from "../codec/options.js";
+import { checkLabels, type Labels, labelsHeader, labelsOf } from "../codec/labels.js";
+import { isAmbiguous, parseDuration, toMillis } from "../codec/options.js";
 import { encodeHeaders, type Headers, toBytes } from "../codec/wire.js";
+import { messageOf } from "../errors.js";
 
 const MAX_DELAY = 366 * 86_400_000;
 const MAX_JOB = 4 << 20;
@@ -25,6 +27,29 @@ const batches = (most: number): Rule => [
   (names) => names.split(",").length <= most && names.split(",").every(isName),
 ];
 
+function problemOf(check: () => unknown): string | undefined {
+  try {
+    check();
+    return undefined;
+  } catch (error) {
+    return messageOf(error);
+  }
+}
+
+/** Gives a child the labels of its parent, except for the names that it sets itself. Returns why the server would reject it. */
+export function inheritLabels(headers: Headers, parent: Headers = {}): string | undefined {
+  const problem = problemOf(() => Object.assign(headers, labelsHeader(labelsOf(headers), parent)));
+  return problem && `with those of its parent, ${problem}`;
+}
+
+export function checkRate(rate: string): void {
+  const [, count = 0, period = "0"] = /^(\d+)\/(.+)$/.exec(rate) ?? [];
+  const millis = toMillis(period.replace(/^(?=[a-z])/i, "1"), "the period of a rate");
+  if (+count < 1 || +count > 1e6 || millis < 1000 || millis > 86_400_000) {
+    throw new Error(`invalid rate "${rate}": use count/period, such as 100/1s, with a period from 1s to 24h`);
+  }
+}
+
 const RULES: Record<string, Rule> = {
   "holdfast-delay": ["a duration from 0s to 8784h", (delay) => delay === "forever" || isSpan(delay)],
   "holdfast-deliver-at": ["a time at most 366 days ahead", (at) => Date.parse(at) - Date.now() <= MAX_DELAY],
@@ -38,6 +63,10 @@ const RULES: Record<string, Rule> = {
   "holdfast-max-attempts": ["a number from 1 to 10000", (count) => /^([1-9]\d{0,3}|10000)$/.test(count)],
   "holdfast-batch": batches(4),
   "holdfast-after": batches(16),
+  "holdfast-labels": [
+    "a JSON object of up to four labels",
+    (text) => !problemOf(() => checkLabels(JSON.parse(text) as Labels)),
+  ],
   "nats-ttl": ["a duration of at least 1s", (ttl) => ttl === "never" || parseDuration(ttl) >= 1000],
 };
 for (const name of ["id", "key", "unique", "tenant"]) RULES[`holdfast-${name}`] = NAME;

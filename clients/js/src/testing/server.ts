@@ -1,6 +1,7 @@
 // The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
 import type { WireInfo } from "../codec/info.js";
 import { stringify } from "../codec/json.js";
+import { LABELS, labelsOf } from "../codec/labels.js";
 import { toMillis } from "../codec/options.js";
 import { OUTPUT } from "../codec/output.js";
 import { type ResultPage, tooLarge } from "../codec/results.js";
@@ -28,7 +29,7 @@ import { FakeJournal, finishes } from "./journal.js";
 import { FakeManagement } from "./manage.js";
 import { FakeOutput, type OutputRequest } from "./output.js";
 import { descendants } from "./redrive.js";
-import { BatchRules, checkJob } from "./rules.js";
+import { BatchRules, checkJob, inheritLabels } from "./rules.js";
 import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
 
 /** Ends a test whose job snoozes for ever. */
@@ -37,10 +38,10 @@ const MAX_RUNS = 10_000;
 const MAX_RESULT = 4 << 20;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
-const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$|Scheduled-At$)/;
+const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Labels$|Priority$|Scheduled-At$)/;
 /** The headers that the dead letter of unread messages does not take from the job that is done. */
 const NOT_IN_UNREAD_LETTER =
-  /^(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)/;
+  /^(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Labels|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)/;
 
 export interface FakeJob {
   seq: number;
@@ -289,7 +290,8 @@ export class FakeServer implements Transport, Leases {
   ask(lease: number, headers: string, body: string): Promise<string> {
     const job = this.jobs[lease - 1]!;
     const { [OUTPUT]: output, [wire.HOLD]: hold, ...others } = wire.decodeHeaders(headers);
-    if (hold) this.#management.holds.add(job, hold, this.now);
+    if (hold && !(hold.startsWith("limit") && this.#management.limits.covers(job)))
+      this.#management.holds.add(job, hold, this.now);
     const answer = this.#reply(job, others, body);
     if (!answer.startsWith("-ERR")) job.output.apply(output, job.end?.state === "cancelled");
     return Promise.resolve(answer);
@@ -415,7 +417,9 @@ export class FakeServer implements Transport, Leases {
     for (let i = 0; i < fields.length; i += 2) {
       const headers = wire.decodeHeaders(fields[i]!);
       const parent = this.#parent(headers);
-      const problem = parent?.end ? "the parent has ended: lease lost" : checkJob(headers, fields[i + 1]!);
+      const problem = parent?.end
+        ? "the parent has ended: lease lost"
+        : (checkJob(headers, fields[i + 1]!) ?? inheritLabels(headers, parent?.headers));
       receipts.push(problem ? { problem } : this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
     }
     return {
@@ -596,6 +600,7 @@ export class FakeServer implements Transport, Leases {
       scheduled_at: headers["X-Holdfast-Scheduled-At"],
       key: headers["Holdfast-Key"],
       tenant: headers["Holdfast-Tenant"],
+      labels: LABELS in headers ? labelsOf(headers) : undefined,
       progress: headers["Holdfast-Progress"],
       priority: priority(job),
       attempts: job.failures + (job.run || end?.state === "done" ? 1 : 0),

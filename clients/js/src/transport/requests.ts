@@ -62,7 +62,7 @@ export function toError(error: ApiError, queue: string): HoldfastError {
     return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
   }
   if (reason === "closed") return new AskClosed("rejected", `queue ${queue}: ${description}`);
-  if (reason === "tenant_required") return new HoldfastError("invalid", description);
+  if (reason === "tenant_required" || reason === "all_tenants_required") return new HoldfastError("invalid", description);
   if (reason === "tenant_full") return new HoldfastError("rejected", `queue ${queue}: ${description}`, { tenantFull: true });
   if (reason === "id_taken") return new HoldfastError("rejected", `queue ${queue}: ${description}`, { idTaken: true });
   if (code === 10059) {
@@ -142,6 +142,8 @@ export interface CallOptions {
   wait?: number;
   /** Asks INFO for a result of any size. */
   withResult?: boolean;
+  /** The job whose handler waits. The server rejects a wait for a job that needs the caller's slot. */
+  caller?: number | undefined;
   signal?: AbortSignal | undefined;
   patience?: number;
   deadline?: number;
@@ -155,7 +157,7 @@ export async function call<Body>(
   verb: string,
   queue: string,
   body: object,
-  { wait = 0, signal, patience = RETRY_TIME, deadline, parse, origin, withResult }: CallOptions = {},
+  { wait = 0, signal, patience = RETRY_TIME, deadline, parse, origin, withResult, caller }: CallOptions = {},
 ): Promise<Body> {
   const subject = `$JS.API.${verb === "REDRIVE" ? "STREAM" : "JOB"}.${verb}.${queue}`;
   const data = toBytes(JSON.stringify(body));
@@ -165,6 +167,7 @@ export async function call<Body>(
   const headers: Record<string, string> = verb === "INFO" && !withResult ? { ...INLINE_RESULTS } : {};
   if (NEED_AN_ID.includes(verb)) headers["X-Holdfast-Request-Id"] = randomUUID();
   if (origin?.queue_id) headers["X-Holdfast-Origin"] = `${origin.queue_id} ${origin.seq}`;
+  if (caller) headers["X-Holdfast-Caller"] = String(caller);
   const extra = Object.keys(headers).length > 0 && { headers };
   let detail: string;
   do {

@@ -10,6 +10,7 @@ interface Request {
   history?: Record<string, unknown>;
   paused?: boolean;
   tenants?: object;
+  limits?: object;
   tenant_max_jobs?: number | null;
 }
 
@@ -30,7 +31,7 @@ export class Setup {
   readonly #ofConsumer = new Set<string>();
 
   /** Records a request that has succeeded. */
-  record(verb: string, { name, action, consumer, history, paused, tenants, tenant_max_jobs }: Request): void {
+  record(verb: string, { name, action, consumer, history, paused, tenants, tenant_max_jobs, limits }: Request): void {
     if (verb === "SCHEDULE") {
       if (action === "delete") this.#ofQueue.delete(`the schedule ${name}`);
       else if (this.#ofQueue.size < MAX_SCHEDULES) this.#ofQueue.add(`the schedule ${name}`);
@@ -40,6 +41,8 @@ export class Setup {
       if (value !== undefined) this.#ofConsumer[value === null ? "delete" : "add"](`the setting ${toOptionName(key)}`);
     }
     if (tenants ?? tenant_max_jobs) this.#ofQueue.add("the settings of tenants");
+    for (const [limit, change] of Object.entries(limits ?? {}))
+      this.#ofQueue[change ? "add" : "delete"](`the limit ${limit}`);
     if (paused !== undefined) this.#ofConsumer[paused ? "add" : "delete"]("the pause");
     if (Object.values(history ?? {}).some(Boolean)) this.#ofQueue.add("the setting history");
   }

@@ -2,7 +2,7 @@
 import { decodeResult, readBatch, toJobError } from "../codec/results.js";
 import { HoldfastError, invalid, orPermanent, PermanentError } from "../errors.js";
 import { ParentLost } from "../transport/requests.js";
-import type { Children, ChildTask, StartBatch, TaskDefinition } from "../workflow/host.js";
+import type { BatchOptions, Children, ChildTask, StartBatch, TaskDefinition } from "../workflow/host.js";
 import type { Run } from "./run.js";
 
 export class Batches implements Children {
@@ -11,14 +11,19 @@ export class Batches implements Children {
 
   constructor(private readonly run: Run) {}
 
-  async prepareChildren(name: string, child: ChildTask, items: readonly unknown[], begun: boolean): Promise<StartBatch> {
+  async prepareChildren(
+    name: string,
+    child: ChildTask,
+    items: readonly unknown[],
+    options: Pick<BatchOptions, "begun" | "labels">,
+  ): Promise<StartBatch> {
     const { job, delivery } = this.run;
     const { key, tenant } = job;
     const fail = (error: unknown) => this.#failMap(name, error);
     if (key !== undefined && key === child.definition.defaults["Holdfast-Key"]) {
       fail(invalid(`its children have their parent's key "${key}", and would wait for it for ever; give them another key`));
     }
-    const start = await child.prepareBatch(items, { tenant, parent: delivery.ack, begun }).catch(fail);
+    const start = await child.prepareBatch(items, { tenant, parent: delivery.ack, ...options }).catch(fail);
     return (batch) => start(batch).catch(fail);
   }
 

@@ -32,7 +32,7 @@ import {
   summarize,
   Suspension,
 } from "../errors.js";
-import { asHandler } from "../runtime/caller.js";
+import { asHandler, type Caller } from "../runtime/caller.js";
 import type { Duration } from "../runtime/duration.js";
 import {
   ALWAYS_STORED,
@@ -68,7 +68,7 @@ function rejectQuietly(error: Error): Promise<never> {
 }
 
 const QUOTA_PAUSE = 1000;
-const INVALID_HOLD = 'its hold is ignored, so other jobs keep starting; hold must be "tenant" or "queue"';
+const INVALID_HOLD = 'its hold is ignored, so other jobs keep starting; hold must be "tenant", "limit" or "queue"';
 const OUTSIDE_CALLS =
   "the job exceeded its timeout outside any durable call; the handler waits for something else, such as a lock or a " +
   "concurrency limiter that a suspended run still holds; use those inside a step";
@@ -383,9 +383,9 @@ export class Run implements Host {
 
   /** Runs the handler. It never rejects. */
   async execute(): Promise<Outcome> {
-    const caller = { tenant: rareHeader(this.delivery, "Holdfast-Tenant") };
+    const caller: Caller = { job: this };
     const outcome = await asHandler(caller, () => this.#runHandler());
-    caller.tenant = undefined;
+    caller.job = undefined;
     this.#over = true;
     if (!this.#output) return outcome;
     return { ...outcome, headers: outcome.headers + (await this.#output.buffer.finish(outcome.headers + outcome.body)) };

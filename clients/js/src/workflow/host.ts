@@ -1,4 +1,5 @@
 // Everything that the workflow engine needs from outside.
+import type { ItemLabels } from "../codec/labels.js";
 import type { BatchResults } from "../codec/results.js";
 import type { Values } from "../codec/values.js";
 import type { Headers } from "../codec/wire.js";
@@ -40,6 +41,7 @@ export interface TaskDefinition {
 
 export interface BatchOptions {
   tenant: string | undefined;
+  labels?: ItemLabels<unknown> | undefined;
   /** The ack subject of the job whose map this is. */
   parent?: string;
   /** The map is saved already, perhaps by an earlier release, whose rules it then keeps. */
@@ -56,7 +58,12 @@ export interface ChildTask {
 
 /** Starts the children of maps, and reads their results. */
 export interface Children {
-  prepareChildren(name: string, child: ChildTask, items: readonly unknown[], begun: boolean): Promise<StartBatch>;
+  prepareChildren(
+    name: string,
+    child: ChildTask,
+    items: readonly unknown[],
+    options: Pick<BatchOptions, "begun" | "labels">,
+  ): Promise<StartBatch>;
   read(batch: string): Promise<BatchResults>;
 }
 

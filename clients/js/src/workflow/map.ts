@@ -5,7 +5,7 @@ import { PermanentError, ResultLostError, StepFailedError } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
 import type { Engine } from "./engine.js";
 import type { Head, Saved } from "./history.js";
-import type { Children, ChildTask } from "./host.js";
+import type { BatchOptions, Children, ChildTask } from "./host.js";
 import type { Entry, Journal } from "./journal.js";
 import { orUnreadable, Unreadable } from "./unreadable.js";
 
@@ -45,7 +45,7 @@ export class MapCall {
     private readonly settled: boolean,
   ) {}
 
-  begin(saved: Saved | undefined, child: ChildTask, items: readonly unknown[]): void {
+  begin(saved: Saved | undefined, child: ChildTask, items: readonly unknown[], labels: BatchOptions["labels"]): void {
     const { engine, name } = this;
     const { batch = randomUUID(), count = items.length } = saved ?? {};
     const head: Head = { kind: "map", name, state: "waiting", batch, count };
@@ -55,7 +55,7 @@ export class MapCall {
     engine.prepare(name, async () => {
       if (count === 0) return engine.save({ head: { ...head, state: "done" } });
       // A map that is rejected saves nothing, so that a redrive checks it again.
-      const start = await this.batches.prepareChildren(name, child, items, saved !== undefined);
+      const start = await this.batches.prepareChildren(name, child, items, { begun: saved !== undefined, labels });
       if (!saved) await engine.saveAndWait({ ...head, state: "starting" });
       await start(batch);
       this.#wait(head, true);

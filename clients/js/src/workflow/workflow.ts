@@ -19,7 +19,7 @@ import { AskCall, type AskSettings } from "./ask.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
 import { decodeError, encodeError, type Policy, type Tries, retryDelay, toPolicy, toTimeout } from "./failures.js";
 import { type Head, type Kind, type Saved } from "./history.js";
-import type { ChildTask, Host, TaskDefinition } from "./host.js";
+import type { BatchOptions, ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
 import { decodeInput, quarantine } from "./quarantine.js";
@@ -230,13 +230,18 @@ export class Workflow {
     return this.#wait("any", name, options);
   }
 
-  map(given: string, child: ChildTask, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
+  map(
+    given: string,
+    child: ChildTask,
+    items: readonly unknown[],
+    options: { settled?: boolean } & Pick<BatchOptions, "labels"> = {},
+  ): Promise<unknown> {
     const name = this.#qualify(given);
     const call = new MapCall(this.#engine, this.journal, this.host.batches, name, options.settled ?? false);
     const begin = (saved: Saved | undefined) => {
-      checkOptions(options, ["settled"]);
+      checkOptions(options, ["settled", "labels"]);
       child.definition.checkQueue(this.definition.queue);
-      call.begin(saved, child, [...items]);
+      call.begin(saved, child, [...items], options.labels);
     };
     return this.#call("map", name, (saved) => call.read(saved), begin);
   }

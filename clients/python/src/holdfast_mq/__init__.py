@@ -18,9 +18,10 @@ from ._ask import Ask
 from ._calls import Received
 from ._client import Holdfast, Middleware, Queue
 from ._current import JobLogHandler, current_job
-from ._handle import Handle, Info, Omitted
+from ._handle import Handle, Info, LimitWait, Omitted
 from ._job import Job
 from ._journal_link import Failure
+from ._limit import LimitHandle, LimitInfo, LimitSettings
 from ._links import LinkSigner
 from ._manage import Counts, ScheduleInfo
 from ._options import Debounce, Options
@@ -42,6 +43,10 @@ __all__ = [
     "Info",
     "Job",
     "JobLogHandler",
+    "LimitHandle",
+    "LimitInfo",
+    "LimitSettings",
+    "LimitWait",
     "LinkSigner",
     "Middleware",
     "Omitted",

@@ -18,7 +18,8 @@ from ._codec._changes import Guard
 from ._codec._redaction import FieldOptions
 from ._handle import ANY_TENANT, Handle, reference
 from ._job import Job
-from ._manage import Management
+from ._limit import LimitHandle
+from ._manage import _OMITTED, Management
 from ._options import Options
 from ._runtime import _io
 from ._runtime._secrets import Mask
@@ -398,6 +399,13 @@ class Queue(Management):
     def tenant(self, name: str) -> TenantHandle:
         """Return a handle that gives one tenant limits of its own, pauses it or erases it. It sends nothing."""
         return TenantHandle(self, name)
+
+    def limit(self, name: str, value: str = _OMITTED) -> LimitHandle:
+        """Return a handle that limits the jobs of some tasks, or those with one value of its label. It sends nothing.
+
+        queue.limit("sites").configure(tasks=[fetch], by="site", max_running=3)
+        """
+        return LimitHandle(self, name, value)
 
     def _check_outcomes(self, outcomes: list[Any]) -> list[Handle[Any]]:
         if not (errors := [outcome for outcome in outcomes if isinstance(outcome, HoldfastError)]):

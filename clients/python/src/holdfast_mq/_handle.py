@@ -25,6 +25,7 @@ from ._transport._redrive import redrive_job, request_fields
 from ._transport._results import cause_of_loss, failure, lost_result, result_of
 from ._transport._waits import POLL, Waits
 from ._transport._wire import Duration, duration, seconds
+from ._worker._handler import calling_job
 from ._workflow._journal import Journal
 from .errors import (
     InvalidError,
@@ -45,6 +46,18 @@ class Omitted:
 
     size: int
     """The length of its JSON in bytes."""
+
+
+@dataclass(frozen=True)
+class LimitWait:
+    """The limit for which a job waits."""
+
+    name: str
+    value: str
+    bound: str
+    """What keeps the job from starting: paused, hold, max_running or rate."""
+    setting: str | None = None
+    """The value of the last two."""
 
 
 @dataclass(frozen=True)
@@ -72,7 +85,7 @@ class Info:
     reason: str | None
     """Why the job died or was cancelled."""
     held_by: str | None
-    """Why the job is not running, such as time, key, signal, hold or no_worker."""
+    """Why the job is not running, such as time, key, signal, hold, limit or no_worker."""
     waiting_for_signal: str | None
     worker: str | None
     published: datetime | None
@@ -89,9 +102,12 @@ class Info:
     """Whether the record of a job that has ended lacks some of its steps."""
     result_error: str | None = None
     """Why the result of a job that is done was not stored. `result` is then None."""
+    labels: dict[str, str] = field(default_factory=dict)
+    limit: LimitWait | None = None
+    """It is set if `held_by` is "limit"."""
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        vars(self).update({"unread": {}} | state)  # a pickle of release 0.4.0 lacks it
+        vars(self).update({"unread": {}, "labels": {}} | state)  # older pickles lack them
 
 
 def _lacks_data(reply: dict[str, Any]) -> bool:
@@ -122,6 +138,8 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
         optional[name] = _codec.parse_time(reply[name]) if name in reply else None
     if "held_until" in reply:
         optional["due"] = _codec.parse_time(reply["held_until"])
+    if limit := reply.get("limit"):
+        optional["limit"] = LimitWait(limit["name"], limit.get("value", ""), limit["bound"], limit.get("setting"))
     return Info(
         seq=reply["seq"],
         subject=reply["subject"],
@@ -133,6 +151,7 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
         steps=steps,
         steps_truncated=bool(reply.get("checkpoint_truncated") or reply.get("journal", {}).get("omitted")),
         unread=reply.get("unread") or {},
+        labels=reply.get("labels") or {},
         priority=reply.get("priority", 0),
         attempts=reply.get("attempts", 0),
         errors=[error.get("text") or error["reason"] for error in reply.get("errors") or ()],
@@ -185,12 +204,13 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
         """Wait until the job has ended, also through outages, and return its result.
 
         Raises JobDeadError, JobCancelledError, ResultLostError or UnknownJobError, or TimeoutError after `timeout`.
+        In a handler it raises RejectedError if the job needs the slot that the handler holds under a `Queue.limit`.
         """
-        return cast(R_co, result_of(_io.call(self._ended(timeout)), self._read))
+        return cast(R_co, result_of(_io.call(self._ended(timeout, calling_job(self._queue.name))), self._read))
 
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Like `result`, for asyncio."""
-        return cast(R_co, result_of(await _io.acall(self._ended(timeout)), self._read))
+        return cast(R_co, result_of(await _io.acall(self._ended(timeout, calling_job(self._queue.name))), self._read))
 
     def follow(
         self, *, topics: Iterable[str] | None = None, after: int = 0, timeout: Duration | None = None
@@ -332,14 +352,14 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
                 return job | {"journal": page | {"lines": "".join(pages)}}
         return job
 
-    async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
+    async def _request(self, verb: str, hold: float = 0, caller: int = 0, /, **fields: object) -> dict[str, Any]:
         job: dict[str, object] = {"id": self.id} if self._seq is None else {"seq": self._seq, "follow": True}
         if self._seq is None and self._tenant:
             job["tenant"] = self._tenant
         try:
             if self._must_check_tenant:
                 await self._check_tenant(job)
-            return await self._queue._endpoint.request(verb, job | fields, hold, origin=self._origin)
+            return await self._queue._endpoint.request(verb, job | fields, hold, origin=self._origin, caller=caller)
         except UnknownJobError as error:
             hint = "a job that has ended is known only while the queue's history has its record"
             if self._must_check_tenant:  # the text must not reveal whether another tenant has the job
@@ -361,15 +381,15 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
             raise UnknownJobError
         self._origin, self._tenant_checked = Origin.of(found), True
 
-    async def _ended(self, timeout: Duration | None) -> dict[str, Any]:
+    async def _ended(self, timeout: Duration | None, caller: int) -> dict[str, Any]:
         """Return the info of the job once it is done."""
         deadline = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         waits = self._queue._endpoint.waits
-        job = await self._wait_shared(waits, deadline) if waits.should_share else {}
+        job = await self._wait_shared(waits, deadline, caller) if waits.should_share else {}
         if "state" not in job:
             waits.alone += 1
             try:
-                job = await self._wait_alone(deadline)
+                job = await self._wait_alone(deadline, caller)
             finally:
                 waits.alone -= 1
         if job["state"] != "done":
@@ -394,24 +414,24 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
                     raise TimeoutError(f"job {job['seq']} of {self._queue.name} is done, but its result is late") from None
         return job
 
-    async def _wait_shared(self, waits: Waits, deadline: float) -> dict[str, Any]:
+    async def _wait_shared(self, waits: Waits, deadline: float, caller: int) -> dict[str, Any]:
         queue_id, seq = self._origin.queue_id, self._seq
-        if seq is None or self._must_check_tenant:
+        if seq is None or self._must_check_tenant or caller:
             try:
                 limit = None if deadline == math.inf else deadline - time.monotonic()
-                queue_id, seq = Origin.of(await asyncio.wait_for(self._request("INFO"), limit))
+                queue_id, seq = Origin.of(await asyncio.wait_for(self._request("INFO", 0, caller), limit))
             except TimeoutError, UnconfirmedError:
                 return {}
         return await waits.share(seq, deadline - time.monotonic(), queue_id)
 
-    async def _wait_alone(self, deadline: float) -> dict[str, Any]:
+    async def _wait_alone(self, deadline: float, caller: int) -> dict[str, Any]:
         job: dict[str, Any] = {}
         warned = False
         while job.get("state") not in ("done", "dead", "cancelled"):
             left = max(deadline - time.monotonic(), 0)
             hold = min(POLL, left)
             with contextlib.suppress(UnconfirmedError, asyncio.TimeoutError):
-                request = self._request("INFO", hold, **({"wait": duration(hold)} if hold > 0.001 else {}))
+                request = self._request("INFO", hold, caller, **({"wait": duration(hold)} if hold > 0.001 else {}))
                 job = await asyncio.wait_for(request, None if deadline == math.inf else left + 1)
             if time.monotonic() >= deadline and job.get("state") not in ("done", "dead", "cancelled"):
                 raise TimeoutError(self._unfinished(job))
@@ -428,6 +448,8 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
             text += ", but no worker takes it: start one, or check the queue's name"
         elif quota := job.get("quota"):
             text += f", and waits for a full quota: {quota}"
+        elif limit := job.get("limit"):
+            text += f", and waits for the limit {limit['name']} ({limit['bound']})"
         elif put_off := job.get("put_off"):
             text += f", and is put off: {put_off}"
         elif signal := job.get("waiting_for_signal"):
@@ -455,11 +477,11 @@ class UniqueHandle(Handle[R_co]):
         super().__init__(queue, read, unique, tenant, guard=guard)
         self.id, self._name = None, {"unique": unique, "task": task, "tenant": self._tenant or ""}
 
-    async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
+    async def _request(self, verb: str, hold: float = 0, caller: int = 0, /, **fields: object) -> dict[str, Any]:
         if self._seq is None:
             self._origin = Origin.of(await self._queue._endpoint.request("INFO", self._name))
             self._seq, self._tenant_checked = self._origin.seq, True
-        return await super()._request(verb, hold, **fields)
+        return await super()._request(verb, hold, caller, **fields)
 
 
 def reference(job: object, id: object, seq: int | None) -> str | int:

@@ -9,8 +9,11 @@ from typing import Any, Literal
 from urllib.parse import quote
 
 from ._task import HAS_FAILURE_TASK, Task
+from ._transport._labels import encode_labels
 from ._transport._wire import Duration, seconds
 from .errors import InvalidError
+
+_Parameter = str | Sequence[str] | Mapping[str, str]
 
 # A longer lifetime is most likely a point in time, and would make a link that never expires.
 _MAX_SECONDS = 20 * 366 * 86400
@@ -19,7 +22,7 @@ _PARAMETERS = {
     "POST tasks/*": (
         "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field time_field decode "
         "after backoff batch delay deliver_at failure_task key max_attempts max_delay on_failure priority "
-        f"replace reuse_id timeout ttl unique {_OF_REPLY}"
+        f"labels replace reuse_id timeout ttl unique {_OF_REPLY}"
     ),
     "GET jobs/*": "tenant wait",
     "DELETE jobs/*": "tenant",
@@ -51,15 +54,15 @@ class LinkSigner:
         method: Literal["GET", "POST", "DELETE"],
         path: Sequence[str | int | None],  # None is rejected, but the type of Handle.seq includes it
         lifetime: Duration,
-        **query: str | Sequence[str],
+        **query: _Parameter,
     ) -> str:
         """Return a link for one request.
 
             links.sign("GET", ["AGENTS", "jobs", handle.seq, "events"], "1h", topics=["token"])
 
         The path has the unescaped segments below /v1/queues. The keywords are the route's parameters: `topics` and `headers`
-        are lists, and a signal's `value` is JSON text. Sign a job's links after enqueueing it, because a link does not
-        reach a later job.
+        are lists, `labels` is a mapping, and a signal's `value` is JSON text. Sign a job's links after enqueueing it,
+        because a link does not reach a later job.
         """
         if method not in ("GET", "POST", "DELETE"):
             raise InvalidError(f"a link's method must be GET, POST or DELETE, not {method!r}")
@@ -77,7 +80,7 @@ class LinkSigner:
         signature = hmac.digest(self._secret, f"{method} {target}".encode(), "sha256")
         return f"{self._base}{target}&signature={signature.hex()}"
 
-    def sign_task(self, task: Task[..., Any], lifetime: Duration, **query: str | int | Sequence[str]) -> str:
+    def sign_task(self, task: Task[..., Any], lifetime: Duration, **query: int | _Parameter) -> str:
         """Return a link that enqueues jobs of a task, with that task's options.
 
             links.sign_task(on_push, "365d", id_header="X-Event-Id", reuse_id=True)
@@ -107,9 +110,9 @@ def _check_route(method: str, path: Sequence[object], names: Iterable[str]) -> N
         raise InvalidError(f"a link for {route} has no parameter {unknown[0]}; it takes {', '.join(known)}")
 
 
-def _to_parameters(headers: Mapping[str, str]) -> dict[str, str | Sequence[str]]:
+def _to_parameters(headers: Mapping[str, str]) -> dict[str, _Parameter]:
     """Return the parameters with which the gateway sets these headers, such as max_attempts for Holdfast-Max-Attempts."""
-    parameters: dict[str, str | Sequence[str]] = {}
+    parameters: dict[str, _Parameter] = {}
     own_headers = {}
     for name, value in headers.items():
         if option := re.fullmatch(r"(?:x-holdfast|holdfast|nats)-(.+)", name.lower()):
@@ -131,9 +134,11 @@ def _encode_segment(segment: object) -> str:
     raise InvalidError(f"a link's path cannot have the segment {segment!r}; give a name as str, or a number as int")
 
 
-def _encode_parameter(name: str, value: str | Sequence[str]) -> str:
+def _encode_parameter(name: str, value: _Parameter) -> str:
     if name in ("issued", "expires", "signature"):
         raise InvalidError(f"the signer sets the parameter {name}; leave it out")
+    if name == "labels" and isinstance(value, Mapping):
+        value = encode_labels(value) or ""
     is_list = name in ("topics", "headers")
     values: Sequence[str] = []
     if isinstance(value, str):

@@ -2,7 +2,7 @@
 
 import abc
 import uuid
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import dataclass, fields
 from datetime import datetime
 from typing import Any, Literal, NamedTuple, TypedDict, Unpack
@@ -14,8 +14,10 @@ from ._handle import Info, to_info
 from ._runtime import _io
 from ._task import Task
 from ._transport._endpoint import Endpoint
+from ._transport._labels import check_labels
 from ._transport._redrive import log_warnings, request_fields
 from ._transport._wire import Duration, retention
+from ._worker._handler import calling_job
 from .errors import InvalidError, NoQueueError
 
 Json = dict[str, Any]
@@ -23,6 +25,7 @@ StoredState = Literal["blocked", "waiting", "delayed", "ready", "running", "dead
 State = Literal[StoredState, "done", "cancelled"]
 LONG = 60.0  # how long a request may take that changes many jobs
 PAGE = 256
+MAX_STOPPING = 1024  # the running jobs for which a cancel by label can wait
 _OMITTED: Any = sentinel("_OMITTED", repr="...")
 
 
@@ -116,30 +119,40 @@ class Management(abc.ABC):
         """Like `resume`, for asyncio."""
         await _io.acall(_request(self._endpoint, "CONFIGURE", {"paused": False}))
 
-    def counts(self) -> Counts:
-        """Count the jobs by state, including the dead letters."""
-        return _io.call(_count(self._endpoint))
+    def counts(self, *, labels: Mapping[str, str] = _OMITTED, tenant: str = _OMITTED) -> Counts:
+        """Count the jobs by state, including the dead letters. With `labels`, count up to 100,000 that have them all."""
+        return _io.call(_count(self._endpoint, self._conditions("counts", labels, tenant=tenant)))
 
-    async def acounts(self) -> Counts:
+    async def acounts(self, *, labels: Mapping[str, str] = _OMITTED, tenant: str = _OMITTED) -> Counts:
         """Like `counts`, for asyncio."""
-        return await _io.acall(_count(self._endpoint))
+        return await _io.acall(_count(self._endpoint, self._conditions("counts", labels, tenant=tenant)))
 
     def jobs(
-        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str = _OMITTED
+        self,
+        *,
+        state: State | None = _OMITTED,
+        task: Task[..., Any] | str | None = _OMITTED,
+        tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
     ) -> Iterator[Info]:
         """List jobs, oldest first and without their steps and results. Without a state, list those that have not ended.
 
-        It reads them in pages, and is no snapshot.
+        A job must have all of the `labels`. It reads them in pages, and is no snapshot.
         """
-        listing = _Listing(self._endpoint, self._conditions("jobs", state=state, task=task, tenant=tenant))
+        listing = _Listing(self._endpoint, self._conditions("jobs", labels, state=state, task=task, tenant=tenant))
         while listing.requests:
             yield from _io.call(listing.jobs())
 
     async def ajobs(
-        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str = _OMITTED
+        self,
+        *,
+        state: State | None = _OMITTED,
+        task: Task[..., Any] | str | None = _OMITTED,
+        tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
     ) -> AsyncIterator[Info]:
         """Like `jobs`, for `async for`."""
-        listing = _Listing(self._endpoint, self._conditions("jobs", state=state, task=task, tenant=tenant))
+        listing = _Listing(self._endpoint, self._conditions("jobs", labels, state=state, task=task, tenant=tenant))
         while listing.requests:
             for info in await _io.acall(listing.jobs()):
                 yield info
@@ -187,6 +200,9 @@ class Management(abc.ABC):
         self,
         *,
         task: Task[..., Any] | str = _OMITTED,
+        tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
+        all_tenants: bool = False,
         retry_failed: bool = False,
         restart: bool = False,
         replay: bool = False,
@@ -194,15 +210,19 @@ class Management(abc.ABC):
     ) -> Redriven:
         """Give dead jobs new attempts. Skip those whose failure was handled, or whose ID or unique name another job has.
 
-        The options are those of a handle's `redrive`.
+        The filters are those of `cancel`, and the options those of a handle's `redrive`.
         """
         fields = request_fields(retry_failed, restart, replay, relatives)
-        return _io.call(_redrive(self._endpoint, self._conditions("redrive", task=task), fields))
+        conditions = self._conditions("redrive", labels, all_tenants, task=task, tenant=tenant)
+        return _io.call(_redrive(self._endpoint, conditions, fields))
 
     async def aredrive(
         self,
         *,
         task: Task[..., Any] | str = _OMITTED,
+        tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
+        all_tenants: bool = False,
         retry_failed: bool = False,
         restart: bool = False,
         replay: bool = False,
@@ -210,7 +230,8 @@ class Management(abc.ABC):
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         fields = request_fields(retry_failed, restart, replay, relatives)
-        return await _io.acall(_redrive(self._endpoint, self._conditions("redrive", task=task), fields))
+        conditions = self._conditions("redrive", labels, all_tenants, task=task, tenant=tenant)
+        return await _io.acall(_redrive(self._endpoint, conditions, fields))
 
     def cancel(
         self,
@@ -218,15 +239,23 @@ class Management(abc.ABC):
         state: StoredState = _OMITTED,
         task: Task[..., Any] | str = _OMITTED,
         tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
+        all_tenants: bool = False,
         permanent: bool = False,
     ) -> int:
         """End jobs and their descendants, start their failure tasks, and return the number of the jobs. Delete dead jobs.
 
         Without a state, running and dead jobs stay. Schedules stay, and so do failure jobs unless `task` names them.
         A filter that is None is an error. `holdfast queue undo` can resume the jobs, unless the call has `permanent`.
+
+        With `labels` and without a state, running jobs end too, except for the caller's own. The call waits up to 30 s for
+        their handlers, cancels what those have enqueued with the labels, and logs the jobs that still run.
+        If `labels` match the jobs of any tenant, the call needs `tenant` or `all_tenants`.
         """
-        conditions = self._conditions("cancel", state=state, task=task, tenant=tenant)
-        return _io.call(_remove(self._endpoint, "cancel", conditions, {"permanent": permanent}))
+        conditions = self._conditions("cancel", labels, all_tenants, state=state, task=task, tenant=tenant)
+        return _io.call(
+            _remove(self._endpoint, "cancel", conditions, {"permanent": permanent}, calling_job(self._endpoint.name))
+        )
 
     async def acancel(
         self,
@@ -234,11 +263,15 @@ class Management(abc.ABC):
         state: StoredState = _OMITTED,
         task: Task[..., Any] | str = _OMITTED,
         tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
+        all_tenants: bool = False,
         permanent: bool = False,
     ) -> int:
         """Like `cancel`, for asyncio."""
-        conditions = self._conditions("cancel", state=state, task=task, tenant=tenant)
-        return await _io.acall(_remove(self._endpoint, "cancel", conditions, {"permanent": permanent}))
+        conditions = self._conditions("cancel", labels, all_tenants, state=state, task=task, tenant=tenant)
+        return await _io.acall(
+            _remove(self._endpoint, "cancel", conditions, {"permanent": permanent}, calling_job(self._endpoint.name))
+        )
 
     def purge(
         self,
@@ -246,14 +279,17 @@ class Management(abc.ABC):
         state: StoredState = _OMITTED,
         task: Task[..., Any] | str = _OMITTED,
         tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
+        all_tenants: bool = False,
         permanent: bool = False,
         skip_failure_tasks: bool = False,
     ) -> int:
         """Like `cancel`, but discard the jobs: no failure task starts, and their IDs are free again.
 
         In a queue with failure tasks, the call therefore needs `skip_failure_tasks`, unless its state is "dead".
+        Without a state, running jobs stay, even with `labels`.
         """
-        conditions = self._conditions("purge", state=state, task=task, tenant=tenant)
+        conditions = self._conditions("purge", labels, all_tenants, state=state, task=task, tenant=tenant)
         return _io.call(
             _remove(self._endpoint, "purge", conditions, {"permanent": permanent, "skip_failure_tasks": skip_failure_tasks})
         )
@@ -264,16 +300,20 @@ class Management(abc.ABC):
         state: StoredState = _OMITTED,
         task: Task[..., Any] | str = _OMITTED,
         tenant: str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
+        all_tenants: bool = False,
         permanent: bool = False,
         skip_failure_tasks: bool = False,
     ) -> int:
         """Like `purge`, for asyncio."""
-        conditions = self._conditions("purge", state=state, task=task, tenant=tenant)
+        conditions = self._conditions("purge", labels, all_tenants, state=state, task=task, tenant=tenant)
         return await _io.acall(
             _remove(self._endpoint, "purge", conditions, {"permanent": permanent, "skip_failure_tasks": skip_failure_tasks})
         )
 
-    def _conditions(self, call: str, **filters: object) -> Json:
+    def _conditions(
+        self, call: str, labels: Mapping[str, str] = _OMITTED, all_tenants: bool = False, **filters: object
+    ) -> Json:
         """Return the filters of a request. One that is None is usually a missing value, so it is rejected."""
         given = {name: value.name if isinstance(value, Task) else value for name, value in filters.items()}
         if "" in given.values():  # the server would read it as no condition, and select all jobs
@@ -283,7 +323,18 @@ class Management(abc.ABC):
                 continue
             problem = f"{call}({name}=None) on {self._endpoint.name} would select the jobs of every {name}"
             raise InvalidError(f"{problem}; give a value, or leave the argument out to mean all")
-        return {name: str(value) for name, value in given.items() if value is not None and value is not _OMITTED}
+        conditions: Json = {name: str(value) for name, value in given.items() if value is not None and value is not _OMITTED}
+        if labels is not _OMITTED:
+            if not labels:
+                raise InvalidError(
+                    f"{call}(labels={labels!r}) would select every job; give a label, or leave the argument out"
+                )
+            conditions["labels"] = check_labels(labels)
+        if all_tenants is not False:
+            if all_tenants is not True or labels is _OMITTED or "tenant" in conditions:
+                raise InvalidError("all_tenants can only be True, needs labels, and cannot be combined with tenant")
+            conditions["all_tenants"] = True
+        return conditions
 
 
 class _Listing:
@@ -352,8 +403,10 @@ async def _configure(endpoint: Endpoint, changes: Json) -> None:
         _io.log.warning("queue %s: %s", endpoint.name, warning)
 
 
-async def _count(endpoint: Endpoint) -> Counts:
-    reply = await _request(endpoint, "LIST", {"view": "summary"})
+async def _count(endpoint: Endpoint, conditions: Json) -> Counts:
+    if conditions.keys() == {"tenant"}:
+        raise InvalidError("counts takes a tenant only with labels; queue.tenant(name).info() has a tenant's load")
+    reply = await _request(endpoint, "LIST", conditions | {"view": "summary"})
     found = reply | reply.get("counts", {})
     return Counts(**{count.name: found[count.name] for count in fields(Counts) if count.name in found})
 
@@ -364,17 +417,18 @@ async def _redrive(endpoint: Endpoint, conditions: Json, fields: dict[str, bool]
     return Redriven(reply["redriven"], reply["skipped"])
 
 
-async def _remove(endpoint: Endpoint, action: str, conditions: Json, options: Json) -> int:
+async def _remove(endpoint: Endpoint, action: str, conditions: Json, options: Json, caller: int = 0) -> int:
     for name, value in options.items():
         if not isinstance(value, bool):
             raise InvalidError(f"{name} must be True or False, not {value!r}")
+    if action == "cancel" and "labels" in conditions and "state" not in conditions:
+        return await _cancel_by_label(endpoint, conditions, options, caller)
     removed, state = 0, conditions.get("state", "")
     for view in {"": ["pending"], "dead": ["", "ended"]}.get(state, [""]):
         pages = await _search(endpoint, conditions | {"view": view})
         request: Json = {"action": action, "state": state, "view": view}
-        removal = options | {"token": str(uuid.uuid4()), "total": sum(map(len, pages)), "task": conditions.get("task")}
+        removal = options | _removal(conditions, pages)
         if view != "ended":
-            removal["selection"] = None if state else conditions
             request |= {"children": True, "removal": removal}
             pages = pages or [[]]  # the server must still learn of the selection
         while pages:
@@ -384,12 +438,49 @@ async def _remove(endpoint: Endpoint, action: str, conditions: Json, options: Js
     return removed
 
 
+async def _cancel_by_label(endpoint: Endpoint, conditions: Json, options: Json, caller: int) -> int:
+    """Cancel the running jobs too, and in a second pass what they enqueue before they stop."""
+    search = conditions | {"view": ""}
+    replies = await _search_replies(endpoint, search)
+    pages = [[seq for seq in reply["seqs"] or () if seq != caller] for reply in replies]
+    has_caller = any(caller in (reply["seqs"] or ()) for reply in replies)  # it may descend from one of the others
+    removal = options | _removal(conditions, pages)
+    request = {"action": "cancel", "children": not has_caller, "removal": removal | {"more": True}}
+    cancelled, stopping = 0, []
+    for seqs in filter(None, reversed(pages)):
+        reply = await _request(endpoint, "BULK", request | {"seqs": seqs}, LONG)
+        cancelled += reply["changed"]
+        stopping += reply.get("stopping", ())
+    second_pass = search | {"from": replies[0].get("to", 0) + 1}
+    last = request | {"removal": removal, "seqs": stopping[:MAX_STOPPING], "second_pass": second_pass}
+    reply = await _request(endpoint, "BULK", last, LONG)
+    if running := reply.get("stopping"):
+        text = "queue %s: %d cancelled jobs still run, such as job %d; cancel again if they enqueue further jobs"
+        _io.log.warning(text, endpoint.name, len(running), running[0])
+    return cancelled + int(reply["changed"])
+
+
+def _removal(conditions: Json, pages: list[list[int]]) -> Json:
+    """Return the fields that make several requests one removal."""
+    selection = None if "state" in conditions else {name: v for name, v in conditions.items() if name != "all_tenants"}
+    return {
+        "token": str(uuid.uuid4()),
+        "total": sum(map(len, pages)),
+        "task": conditions.get("task"),
+        "selection": selection,
+    }
+
+
 async def _search(endpoint: Endpoint, search: Json) -> list[list[int]]:
     """Return the pages of a search that have sequences."""
-    pages = [await _request(endpoint, "SEARCH", search)]
-    while position := pages[-1].get("next"):
-        pages.append(await _request(endpoint, "SEARCH", search | {"from": position, "to": pages[-1]["to"]}))
-    return [page["seqs"] for page in pages if page["seqs"]]
+    return [reply["seqs"] for reply in await _search_replies(endpoint, search) if reply["seqs"]]
+
+
+async def _search_replies(endpoint: Endpoint, search: Json) -> list[Json]:
+    replies = [await _request(endpoint, "SEARCH", search)]
+    while position := replies[-1].get("next"):
+        replies.append(await _request(endpoint, "SEARCH", search | {"from": position, "to": replies[-1]["to"]}))
+    return replies
 
 
 async def _request(endpoint: Endpoint, verb: str, body: Json, wait: float = 0, api: str = "JOB") -> Json:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, TypedDict
 
+from ._transport._labels import LABELS, encode_labels
 from ._transport._wire import Duration, duration, encode_headers, or_now
 from ._workflow._workflow_options import WorkflowOptions
 from .errors import InvalidError
@@ -47,6 +48,8 @@ class Options(TypedDict, total=False):
     debounce: Debounce | None
     tenant: str | None
     """Tenants share the workers fairly, and each has its own IDs, keys and unique names."""
+    labels: Mapping[str, str] | None
+    """Up to four names with values, by which `Queue.jobs`, `cancel` and limits find the job. They add to the task's own."""
     max_attempts: int | None
     backoff: Duration | tuple[Duration, Duration] | None
     """The pause after the first failure, which then doubles; or that and the longest pause."""
@@ -98,6 +101,7 @@ _HEADERS: dict[str, tuple[str, Callable[[Any], str | None]]] = {
     "key": ("Holdfast-Key", _name),
     "unique": ("Holdfast-Unique", _name),
     "tenant": ("Holdfast-Tenant", _name),
+    "labels": (LABELS, encode_labels),
     "max_attempts": ("Holdfast-Max-Attempts", str),
     "backoff": ("Holdfast-Backoff", lambda v: ",".join(map(duration, v if isinstance(v, tuple) else [v]))),
     "timeout": ("Holdfast-Timeout", duration),

@@ -14,6 +14,7 @@ from ._job import Job
 from ._options import Options, to_headers
 from ._runtime import _io
 from ._transport._endpoint import NO_TENANT
+from ._transport._labels import check_labels
 from ._transport._wire import check_token
 from ._worker._handler import DECLARED_HEADERS, Handler
 from .errors import InvalidError
@@ -66,6 +67,8 @@ class Task(Handler, Generic[P, R_co]):  # noqa: UP046 (the variance is part of t
         task = copy.copy(self)
         replaced = {"delay": None, "at": None} if options.get("delay") is not None or options.get("at") else {}
         task._options = {**self._options, **replaced, **options}
+        if (labels := options.get("labels")) is not None:  # the copy keeps later changes of the mapping out
+            task._options["labels"] = {**(self._options.get("labels") or {}), **check_labels(labels)}
         task._headers = to_headers(task._options)
         return task
 

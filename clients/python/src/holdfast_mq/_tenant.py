@@ -1,6 +1,7 @@
 """The calls with which an application manages one tenant of a queue."""
 
 import asyncio
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypedDict, Unpack
 
@@ -108,6 +109,7 @@ class TenantHandle:
         self,
         *,
         task: Task[..., Any] | str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
         retry_failed: bool = False,
         restart: bool = False,
         replay: bool = False,
@@ -115,19 +117,20 @@ class TenantHandle:
     ) -> Redriven:
         """Like the queue's `redrive`, for the dead jobs of this tenant."""
         fields = request_fields(retry_failed, restart, replay, relatives)
-        return _io.call(self._redrive(self._queue._conditions("redrive", task=task), fields))
+        return _io.call(self._redrive(self._queue._conditions("redrive", labels, task=task), fields))
 
     async def aredrive(
         self,
         *,
         task: Task[..., Any] | str = _OMITTED,
+        labels: Mapping[str, str] = _OMITTED,
         retry_failed: bool = False,
         restart: bool = False,
         replay: bool = False,
         relatives: bool = True,
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
-        conditions = self._queue._conditions("redrive", task=task)
+        conditions = self._queue._conditions("redrive", labels, task=task)
         return await _io.acall(self._redrive(conditions, request_fields(retry_failed, restart, replay, relatives)))
 
     def erase(self) -> None:
@@ -149,8 +152,8 @@ class TenantHandle:
 
     async def _info(self) -> TenantInfo:
         [found] = (await _request(self._queue._endpoint, "LIST", {"view": "tenants", "tenant": self.name}))["tenants"]
-        services = {name: TenantLimits(**_known(TenantLimits, own)) for name, own in found.get("services", {}).items()}
-        return TenantInfo(**_known(TenantInfo, {**found, "services": services}))
+        services = {name: TenantLimits(**known_fields(TenantLimits, own)) for name, own in found.get("services", {}).items()}
+        return TenantInfo(**known_fields(TenantInfo, {**found, "services": services}))
 
     async def _redrive(self, conditions: Json, fields: dict[str, bool]) -> Redriven:
         return await _redrive(self._queue._endpoint, conditions | {"tenant": self.name}, fields)
@@ -200,6 +203,11 @@ def _to_patch(settings: TenantSettings) -> Json:
         raise InvalidError(f"{min(unknown)} is not a setting of a tenant; those are {known}")
     if settings.get("service") and patch.keys() & {"weight", "max_jobs"}:
         raise InvalidError("a weight and a limit of stored jobs cover the whole queue: set them without a service")
+    return check_numbers(patch)
+
+
+def check_numbers(patch: Json) -> Json:
+    """Return the settings of a tenant or a limit as the server takes them."""
     for name, highest in _HIGHEST.items():
         if (value := patch.get(name)) == "unlimited" and name.startswith("max_"):
             patch[name] = -1
@@ -208,5 +216,5 @@ def _to_patch(settings: TenantSettings) -> Json:
     return patch
 
 
-def _known(kind: type[TenantLimits], wire: Json) -> Json:
+def known_fields(kind: Any, wire: Json) -> Json:
     return {name: "unlimited" if value == -1 else value for name, value in wire.items() if name in kind.__dataclass_fields__}

@@ -120,6 +120,7 @@ class RetryAfter(Exception):
     """Raise it in a handler to fail the attempt, and retry after `delay` instead of the usual backoff.
 
     With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour.
+    "limit" holds the jobs that share its allowance under a `Queue.limit`, or its tenant if its task has no limit.
     `delay` may then also be a date, or the value of the header `Retry-After`. If it is None or not in the future, the hold
     lasts 1 s, and the job backs off, unless the date has passed within the last minute.
 
@@ -136,11 +137,11 @@ class RetryAfter(Exception):
         delay: float | str | _datetime.timedelta | _datetime.datetime | None,
         message: str = "",
         *,
-        hold: _typing.Literal["tenant", "queue"] | None = None,
+        hold: _typing.Literal["tenant", "limit", "queue"] | None = None,
         uses_attempt: _typing.Literal[True] | None = None,
     ) -> None:
-        if hold not in (None, "tenant", "queue"):
-            raise InvalidError(f'hold must be "tenant" or "queue", not {hold!r}')
+        if hold not in (None, "tenant", "limit", "queue"):
+            raise InvalidError(f'hold must be "tenant", "limit" or "queue", not {hold!r}')
         if uses_attempt not in (None, True):
             raise InvalidError("uses_attempt can only be True; remove it, or raise Snooze to retry without a bound")
         super().__init__(message or ("retry later" if delay is None else f"retry after {delay}"))

@@ -28,9 +28,25 @@ func (a arguments) number(name string) int {
 	return int(number)
 }
 
+func (a arguments) filter() holdfast.Filter {
+	filter := holdfast.Filter{State: a.text("state"), Task: a.text("task"), Tenant: a.text("tenant")}
+	_, hasTenant := a["tenant"]
+	filter.AllTenants = !hasTenant
+	if labels, given := a["labels"].(map[string]any); given {
+		filter.Labels, filter.AllTenants = &holdfast.Labels{}, a["all_tenants"] == true
+		for name, value := range labels {
+			(*filter.Labels)[name] = fmt.Sprint(value)
+		}
+	}
+	return filter
+}
+
 func manage(ctx context.Context, client *holdfast.Client, c *command) (any, error) {
 	queue, with := client.Queue(c.Queue), c.With
-	filter := holdfast.Filter{State: with.text("state"), Task: with.text("task"), Tenant: with.text("tenant")}
+	filter := with.filter()
+	if names, given := with["of_limit"].([]any); given {
+		return manageLimit(ctx, queue, names, c.Call, with)
+	}
 	if name, given := with["of_tenant"].(string); given {
 		return manageTenant(ctx, queue.Tenant(name), c.Call, with)
 	}
@@ -44,7 +60,7 @@ func manage(ctx context.Context, client *holdfast.Client, c *command) (any, erro
 	case "concurrency":
 		return nil, queue.SetConcurrency(with.number("jobs"))
 	case "counts":
-		n, err := queue.Counts(ctx)
+		n, err := queue.CountsOf(ctx, filter)
 		return object{
 			"blocked": n.Blocked, "waiting": n.Waiting, "delayed": n.Delayed, "ready": n.Ready, "running": n.Running,
 			"dead": n.Dead, "paused": n.Paused,
@@ -56,14 +72,11 @@ func manage(ctx context.Context, client *holdfast.Client, c *command) (any, erro
 	case "schedule_tenants":
 		return listScheduleTenants(ctx, queue)
 	case "redrive":
-		redriven, skipped, err := queue.Redrive(ctx, filter.Task)
+		redriven, skipped, err := queue.RedriveMatching(ctx, filter, holdfast.RedriveOptions{})
 		return object{"redriven": redriven, "skipped": skipped}, err
-	case "cancel", "purge":
-		_, hasTenant := with["tenant"]
-		filter.AllTenants = !hasTenant
-		if c.Call == "cancel" {
-			return queue.Cancel(ctx, filter)
-		}
+	case "cancel":
+		return queue.Cancel(ctx, filter)
+	case "purge":
 		_, filter.SkipFailureTasks = with["skip_failure_tasks"]
 		return queue.Purge(ctx, filter)
 	case "cancel_unique":

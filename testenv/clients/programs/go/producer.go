@@ -31,6 +31,7 @@ type options struct {
 	ReuseID                 bool    `json:"reuse_id"`
 	RunOnFailure            bool    `json:"run_on_failure"`
 	Batches, After          []string
+	Labels                  holdfast.Labels
 	Debounce                *debounce
 }
 
@@ -47,7 +48,7 @@ func add[T any](list *[]holdfast.Option, value *T, option func(T) holdfast.Optio
 }
 
 func (o *options) list() []holdfast.Option {
-	list := []holdfast.Option{holdfast.Batch(o.Batches...), holdfast.After(o.After...)}
+	list := []holdfast.Option{holdfast.Batch(o.Batches...), holdfast.After(o.After...), o.Labels}
 	add(&list, o.ID, holdfast.ID)
 	add(&list, o.Key, holdfast.Key)
 	add(&list, o.Unique, holdfast.Unique)
@@ -187,6 +188,12 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 		value := object{"seq": info.Seq, "state": info.State, "attempts": info.Attempts, "steps": steps}
 		if info.HeldBy == "hold" {
 			value["held_by"], value["due"] = info.HeldBy, info.Due
+		}
+		if info.Labels != nil {
+			value["labels"] = info.Labels
+		}
+		if info.Limit.Name != "" {
+			value["limit"] = info.Limit
 		}
 		return value, nil
 	case "result":

@@ -177,7 +177,7 @@ func (p *program) obey(ctx context.Context, job *holdfast.Job, run int) (any, er
 		}
 		var value any
 		var err error
-		if c.Do == "enqueue" {
+		if c.Do == "enqueue" || c.Do == "manage" || c.Do == "result" {
 			value, err = p.execute(ctx, c)
 		} else {
 			value, err = c.act(ctx, job, remoteStep)
@@ -224,10 +224,9 @@ func (c *command) withHold(err error) error {
 	if c.RetryMS != nil {
 		delay = c.RetryMS.duration()
 	}
-	hold := holdfast.HoldTenant
-	if c.Hold == "queue" {
-		hold = holdfast.HoldQueue
-	}
+	hold := map[string]func(error, time.Duration) error{
+		"tenant": holdfast.HoldTenant, "limit": holdfast.HoldLimit, "queue": holdfast.HoldQueue,
+	}[c.Hold]
 	if c.UsesAttempt {
 		return holdfast.UseAttempt(hold(err, delay))
 	}
@@ -351,7 +350,7 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep remoteF
 		if unique := c.Options.Unique; unique != nil {
 			return holdfast.MapWith(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items, holdfast.Unique(*unique))
 		}
-		return holdfast.Map(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items)
+		return holdfast.MapWith(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items, c.Options.Labels)
 	}
 	return c.callJobMethod(job)
 }
@@ -365,6 +364,8 @@ func (c *command) callJobMethod(job *holdfast.Job) (any, error) {
 		return nil, nil
 	case "attempts":
 		return object{"max": job.MaxAttempts(), "last": job.LastAttempt(), "enqueued": job.Enqueued}, nil
+	case "labels":
+		return job.Labels(), nil
 	case "scheduled_at":
 		return max(job.ScheduledAt().UnixMilli(), 0), nil
 	case "progress":

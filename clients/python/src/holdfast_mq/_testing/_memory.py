@@ -16,6 +16,7 @@ from .. import _codec
 from .._transport import _wire
 from .._transport._connection import Connection
 from .._transport._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
+from .._transport._labels import LABELS, labels_of
 from .._transport._lease import CANCELLED, LEASE_LOST, Cause, Lease
 from .._transport._output_buffer import OUTPUT, is_accepted
 from .._transport._replies import TOO_LARGE
@@ -31,11 +32,11 @@ from ._memory_journal import MAX_VALUE, MemoryJournal, is_timer
 from ._memory_manage import VERBS, MemoryManagement
 from ._memory_output import MemoryOutput
 from ._memory_redrive import MemoryRedrive
-from ._memory_rules import BatchRules, IdTaken, Rejection, check_job
+from ._memory_rules import BatchRules, IdTaken, Rejection, check_job, inherit_labels
 from ._memory_schedules import MemorySchedules
 
 _NOT_IN_UNREAD_LETTER = re.compile(
-    r"(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)"
+    r"(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Labels|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)"
 )
 
 
@@ -346,7 +347,7 @@ class Memory(Connection):
         if verb == b"+JOURNAL":
             return self._append(job, lease, rest)
         text = rest.decode()
-        if HOLD in given:
+        if HOLD in given and not (given[HOLD].startswith("limit") and self._management.limits.covers(job.subject)):
             self._management.holds.add(*job.scope, given[HOLD], self.now)
         if job.ended:
             return CANCELLED
@@ -511,7 +512,7 @@ class Memory(Connection):
         if task and not keeps_work and (declared := declare_failure_task(task)):
             failed = {"task": task.name, "seq": job.seq, "id": job.id}
             failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:])}
-            kept = ("Holdfast-Tenant", "Holdfast-Priority")
+            kept = ("Holdfast-Tenant", "Holdfast-Priority", LABELS)
             headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
             headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
             failure_job, _ = self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)
@@ -556,6 +557,7 @@ class Memory(Connection):
             "held_until": held_by == "hold" and self.date(self._management.holds.until(*job.scope)).isoformat(),
             "published": job.published.isoformat(),
             "scheduled_at": job.headers.get("X-Holdfast-Scheduled-At"),
+            "labels": labels_of(job.headers),
             "priority": job.priority,
             "attempts": job.failures + (state in ("running", "done")),
             "max_attempts": job.policy()["attempts"],
@@ -597,6 +599,7 @@ class Memory(Connection):
         job.expires = self._after(headers.get("Nats-TTL", "never"))
         if parent := headers.get("Holdfast-Parent"):
             job.parent = self.jobs[int(parent.split(".")[-4]) - 1]
+            inherit_labels(headers, job.parent.headers)
         if job.parent and job.parent.held_key and job.parent.held_key == job.scoped("Holdfast-Key"):
             raise Rejection(f"the child has the key of its parent, job {job.parent.seq}: give it another key, or none")
         id_, unique = job.scoped("Holdfast-Id"), job.scoped("Holdfast-Unique")

@@ -13,7 +13,7 @@ class MemoryHolds:
         """Apply the header of a job's reply."""
         scope, span = header.split(" ")
         ends = self._ends.setdefault(queue, {})
-        held = tenant if scope == "tenant" else None
+        held = None if scope == "queue" else tenant
         ends[held] = max(ends.get(held, 0), now + min(milliseconds(span), MAX_HOLD))
 
     def until(self, queue: str, tenant: str) -> int:

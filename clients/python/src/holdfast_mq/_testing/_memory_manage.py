@@ -1,13 +1,14 @@
 """The test client's answers to the requests of `_manage`."""
 
-import re
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
+from .._transport._labels import labels_of
 from ._memory_holds import MemoryHolds
-from ._memory_rules import Rejection, span
+from ._memory_limits import MemoryLimits
+from ._memory_rules import AllTenantsRequired, Rejection, check_rate
 from ._memory_schedules import MemorySchedules, StoredSchedule
 from ._memory_tenants import MemoryTenants
 lazy from ._memory import Record
@@ -29,6 +30,7 @@ class MemoryManagement:
     has_failure_tasks: Callable[[str], bool]
     paused: dict[str, bool] = field(default_factory=dict)
     holds: MemoryHolds = field(default_factory=MemoryHolds)
+    limits: MemoryLimits = field(default_factory=MemoryLimits)
     tenants: MemoryTenants = field(default_factory=MemoryTenants)
 
     def answer(self, verb: str, queue: str, request: Json) -> Json:
@@ -36,10 +38,11 @@ class MemoryManagement:
             case "CONFIGURE":
                 for key, value in request.get("consumer", {}).items():
                     if key.endswith("rate") and value is not None:
-                        _check_rate(value)
+                        check_rate(value)
                 for patch in request.get("tenants", {}).values():
                     if patch and patch.get("rate") not in (None, "unlimited"):
-                        _check_rate(patch["rate"])
+                        check_rate(patch["rate"])
+                self.limits.configure(queue, request.get("limits", {}))
                 self.tenants.configure(queue, request)
                 self.paused[queue] = request.get("paused", self.paused.get(queue, False))
                 if request.get("paused") is False:
@@ -50,11 +53,16 @@ class MemoryManagement:
             case "BULK" if request.get("erase"):
                 return {"changed": len([self.erase(self.jobs[seq - 1]) for seq in reversed(request["seqs"])])}
             case "SEARCH":
-                return {"seqs": [job.seq for job in self._select(queue, request)]}
+                return {"seqs": [job.seq for job in self._search(queue, request)], "to": len(self.jobs)}
+            case "BULK" if "second_pass" in request:
+                seqs = [job.seq for job in self._search(queue, request["second_pass"])]
+                return self._remove_all(
+                    queue, request | {"seqs": [seq for seq in seqs if seq >= request["second_pass"]["from"]]}
+                )
             case "BULK":
                 return self._remove_all(queue, request)
             case "REDRIVE":
-                letters = [job for job in self._select(queue, request | _LETTERS) if request.get("seq", job.seq) == job.seq]
+                letters = [job for job in self._search(queue, request | _LETTERS) if request.get("seq", job.seq) == job.seq]
                 return self.redrive(letters, request)
         return self._list(queue, request)
 
@@ -88,12 +96,14 @@ class MemoryManagement:
                 continue
             for other in [job, *job.descendants()] if purges else ():
                 other.purged = not other.ended
-            self.cancel_tree(job)
+            (self.cancel_tree if request["children"] else self.cancel)(job)
         return {"changed": len(jobs)}
 
     def _list(self, queue: str, request: Json) -> Json:
         if request.get("state") == "schedule":
             return {"jobs": [_describe(schedule) for key, schedule in self.schedules.stored.items() if key[0] == queue]}
+        if request["view"] == "limits":
+            return self.limits.describe(queue, request)
         infos = [self.info(job) for job in self._select(queue, request)]
         if request["view"] == "tenants":
             states = Counter(info["state"] for info in infos)
@@ -101,8 +111,15 @@ class MemoryManagement:
             return {"tenants": [self.tenants.describe((queue, request["tenant"])) | load]}
         if request["view"] != "summary":
             return {"jobs": [info | {"result": "", "checkpoint": "", "journal": {}} for info in infos]}
-        counts = Counter([info["state"] for info in infos] + ["dead"] * len(self._select(queue, _LETTERS)))
+        counts = Counter([info["state"] for info in infos] + ["dead"] * len(self._select(queue, request | _LETTERS)))
         return {"counts": counts, "paused": self.paused.get(queue, False)}
+
+    def _search(self, queue: str, request: Json) -> list[Record]:
+        """Select the jobs that a request will change."""
+        jobs = self._select(queue, request)
+        if "labels" in request and not request.keys() & {"tenant", "all_tenants"} and any(job.scope[1] for job in jobs):
+            raise AllTenantsRequired('the labels match the jobs of a tenant: name the tenant, or set "all_tenants"')
+        return jobs
 
     def _select(self, queue: str, request: Json) -> list[Record]:
         ended = request["view"] in ("ended", "records")
@@ -112,7 +129,8 @@ class MemoryManagement:
         def selects(job: Record) -> bool:
             has = {"state": self.info(job)["state"], "task": job.subject.partition(".")[2], "tenant": job.scope[1]}
             in_view = request["view"] != "pending" or has["state"] in _PENDING
-            return in_view and all(request.get(name, value) == value for name, value in has.items())
+            has_labels = request.get("labels", {}).items() <= labels_of(job.headers).items()
+            return in_view and has_labels and all(request.get(name, value) == value for name, value in has.items())
 
         jobs = [job for job in self.jobs if job.scope[0] == queue and job.ended == ended and not (job.erased or job.purged)]
         return [job for job in jobs if (request["view"] == "records" or not job.letter_deleted) and selects(job)]
@@ -124,9 +142,3 @@ def _describe(schedule: StoredSchedule) -> Json:
         firings.append(following)
     request, tenant = schedule.request, schedule.request["headers"].get("Holdfast-Tenant")
     return request | {"target": request["subject"], "tenant": tenant, "next": [time.isoformat() for time in firings]}
-
-
-def _check_rate(rate: str) -> None:
-    parts = re.fullmatch(r"(\d+)/(\d*)(.+)", rate)
-    if not (parts and 1 <= int(parts[1]) <= 10**6 and 1 <= span((parts[2] or "1") + parts[3]) <= 86400):
-        raise Rejection(f'invalid rate "{rate}": use count/period, such as 100/1s, with a period from 1s to 24h')

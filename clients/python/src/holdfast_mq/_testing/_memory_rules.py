@@ -1,5 +1,6 @@
 """The server's checks of a job, for the test client. The shared suite compares the two."""
 
+import json
 import math
 import re
 import time
@@ -8,6 +9,7 @@ from typing import NamedTuple
 
 from .. import _codec
 from .._transport import _wire
+from .._transport._labels import LABELS, check_labels, encode_labels, labels_of
 from ..errors import InvalidError
 
 MAX_DELAY = 366 * 86400
@@ -38,6 +40,11 @@ class IdTaken(Rejection):
         return super().to_json() | {"reason": "id_taken"}
 
 
+class AllTenantsRequired(Rejection):
+    def to_json(self) -> dict[str, object]:
+        return super().to_json() | {"reason": "all_tenants_required"}
+
+
 def span(text: str) -> float:
     """Return seconds, or for other text NaN, which fails every comparison."""
     try:
@@ -52,6 +59,29 @@ def is_name(text: str) -> bool:
 
 def _are_batches(names: str, most: int) -> bool:
     return names.count(",") < most and " " not in names and all(map(is_name, names.split(",")))
+
+
+def _are_labels(text: str) -> bool:
+    try:
+        check_labels(json.loads(text))
+    except ValueError, InvalidError:
+        return False
+    return True
+
+
+def inherit_labels(headers: dict[str, str], parent: dict[str, str]) -> None:
+    """Give a child the labels of its parent, except for the names that it sets itself."""
+    try:
+        if text := encode_labels(labels_of(parent) | labels_of(headers)):
+            headers[LABELS] = text
+    except InvalidError as error:
+        raise Rejection(f"with those of its parent, {error}") from None
+
+
+def check_rate(rate: str) -> None:
+    parts = re.fullmatch(r"(\d+)/(\d*)(.+)", rate)
+    if not (parts and 1 <= int(parts[1]) <= 10**6 and 1 <= span((parts[2] or "1") + parts[3]) <= 86400):
+        raise Rejection(f'invalid rate "{rate}": use count/period, such as 100/1s, with a period from 1s to 24h')
 
 
 def _time_until(text: str) -> float:
@@ -71,6 +101,7 @@ _RULES: dict[str, tuple[str, Callable[[str], bool]]] = {
     "max-attempts": ("a number from 1 to 10000", lambda v: v.isdecimal() and 1 <= int(v) <= 10_000),
     "batch": ("up to 4 batch names of 1 to 255 bytes without spaces", lambda v: _are_batches(v, 4)),
     "after": ("up to 16 batch names of 1 to 255 bytes without spaces", lambda v: _are_batches(v, 16)),
+    "labels": ("a JSON object of up to four labels", _are_labels),
     "nats-ttl": ("a duration of at least 1s", lambda v: v == "never" or span(v) >= 1),
     **dict.fromkeys(("id", "key", "unique", "tenant"), ("a name of 1 to 255 bytes", is_name)),
     **dict.fromkeys(("replace", "reuse-id", "on-failure", "parent", "position", "empty", "ack"), ("a value", bool)),

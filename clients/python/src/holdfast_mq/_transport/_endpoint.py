@@ -119,6 +119,7 @@ class Endpoint:
         *,
         origin: Origin = ANY_QUEUE,
         with_result: bool = False,
+        caller: int = 0,
     ) -> dict[str, Any]:
         """Send a request until it is answered. `wait` is how long the server may hold it."""
         subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body, separators=COMPACT).encode()
@@ -126,6 +127,8 @@ class Endpoint:
         headers = origin.headers() | ({"X-Holdfast-Request-Id": secrets.token_hex(12)} if verb in _NEED_AN_ID else {})
         if (api, verb) == ("JOB", "INFO") and not with_result:
             headers |= INLINE_RESULTS
+        if caller:  # the server rejects a wait for a job that needs the caller's slot
+            headers |= {"X-Holdfast-Caller": str(caller)}
         effect = "it was not sent"
         for tries in itertools.count():
             try:
@@ -166,7 +169,7 @@ class Endpoint:
             return ServerTooOldError(text)
         if reason == "unsupported":
             return ServerTooOldError(f"{text}; upgrade every node to the release of this library")
-        if reason == "tenant_required":
+        if reason in ("tenant_required", "all_tenants_required"):
             return InvalidError(text)
         if code == 10059 and reason == "queue_case":
             return NoQueueError(text)

@@ -27,6 +27,8 @@ class Setup:
                 (self._of_consumer.add if request["paused"] else self._of_consumer.discard)("the pause")
             if request.get("tenants") or request.get("tenant_max_jobs"):
                 self._of_queue.add("the settings of tenants")
+            for name, change in request.get("limits", {}).items():
+                (self._of_queue.discard if change is None else self._of_queue.add)(f"the limit {name}")
             if request.get("history"):
                 self._of_queue.add("the setting history")
 

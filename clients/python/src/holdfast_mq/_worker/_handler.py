@@ -13,6 +13,7 @@ from .._journal_link import Failure
 from .._runtime import _io
 from .._transport._endings import NeedsWorkflow
 from .._transport._endpoint import Endpoint
+from .._transport._labels import labels_of
 from .._transport._lease import Lease
 from .._workflow._channel import Channel
 from .._workflow._children import Enqueuer
@@ -120,6 +121,11 @@ class Run:
         return self.headers.get("Holdfast-Tenant")
 
     @property
+    def labels(self) -> Mapping[str, str]:
+        """Those of its enqueue, and for a child also those of its parent."""
+        return labels_of(self.headers)
+
+    @property
     def headers(self) -> Mapping[str, str]:
         return self._lease.headers
 
@@ -194,3 +200,9 @@ def declare_failure_task(task: Handler) -> dict[str, Any] | None:
         return None
     headers = declare_options(other)
     return {"task": other.name, "headers": headers} if headers else {"task": other.name}
+
+
+def calling_job(queue: str) -> int:
+    """Return the sequence of the running job of this queue for which the caller runs, or 0."""
+    run = current_run.get()
+    return run.seq if run and not run._over and run.task.queue.name == queue else 0

@@ -5,5 +5,6 @@ TASKS = {"default": {"BACKEND": "holdfast_mq.django.HoldfastBackend"}}
 """
 
 from ._backend import HoldfastBackend
+from ._labels import with_labels
 
-__all__ = ["HoldfastBackend"]
+__all__ = ["HoldfastBackend", "with_labels"]

@@ -78,8 +78,9 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         if run_after and timezone.is_naive(run_after):
             run_after = timezone.make_aware(run_after)
         due, now = run_after and run_after.isoformat(), result.enqueued_at.isoformat()
+        labels = getattr(task, "labels", None)
         enqueue = Enqueue(
-            row_id.hex, task.queue_name, task.module_path, result.args, result.kwargs, int(task.priority), due, now
+            row_id.hex, task.queue_name, task.module_path, result.args, result.kwargs, int(task.priority), due, now, labels
         )
         announce = functools.partial(task_enqueued.send, type(self), task_result=result)
         if not connections[self._database].in_atomic_block:
@@ -108,6 +109,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
                 id=f"{enqueue.queue}:{enqueue.row_id}",
                 priority=_priority(enqueue.priority),
                 at=run_after,
+                labels=enqueue.labels,
                 **self._job_options,
             )
             .call(args=enqueue.args, kwargs=enqueue.kwargs, priority=enqueue.priority, run_after=run_after)

@@ -39,6 +39,7 @@ class Enqueue(NamedTuple):
     priority: int
     run_after: str | None
     enqueued_at: str
+    labels: dict[str, str] | None = None
 
 
 class Unsent:
@@ -90,7 +91,10 @@ class Unsent:
             stopped.set()
 
     def _save(self, enqueue: Enqueue) -> None:
-        self._rows().create(id=enqueue.row_id, backend=self._backend, call=json.dumps(enqueue._asdict()))
+        call = enqueue._asdict()
+        if not enqueue.labels:  # a worker without that member may read the row during a deploy
+            del call["labels"]
+        self._rows().create(id=enqueue.row_id, backend=self._backend, call=json.dumps(call))
 
     def _send_unsaved(self, enqueue: Enqueue) -> None:
         """Raise an error only if the task is neither sent nor saved."""
