@@ -242,6 +242,9 @@ func (o *ackOp) planAck(now int64) jobs.Result {
 	if !sched.Running(o.seq) && links.FailureSeq(o.seq) != 0 {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
+	if unread := o.consumer.queue.digests.unread(o.seq); unread != nil && !o.kind.statesOutcome() {
+		return o.killAckedDigest(unread, now)
+	}
 	o.cancelled = links.Stopping(o.seq)
 	o.recordRemovedRun()
 	return sched.Ack(o.seq, o.consumerSeq, now)

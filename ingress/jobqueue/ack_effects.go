@@ -87,7 +87,9 @@ func (o *ackOp) lateReply() lateReply {
 	if o.steps != nil && o.steps.Signal == "" && !o.kind.pausesJob() {
 		reply.checkpoint = o.steps.Checkpoint
 	}
-	mayRestart := o.journal != nil && o.journal.RestartsIfUnread && o.consumer.queue.journals.Mailbox(o.seq).Unread() != nil
+	journals := o.consumer.queue.journals
+	keepsUnread := (o.journal != nil && o.journal.RestartsIfUnread) || journals.IsDigest(o.seq)
+	mayRestart := keepsUnread && journals.Mailbox(o.seq).Unread() != nil
 	if o.kind.isAck() && !o.kind.statesOutcome() && !mayRestart {
 		reply.finished = &o.report
 	}

@@ -47,6 +47,9 @@ type journalAck struct {
 // planJournal checks the reply of a workflow, appends its entries, and carries out its verb.
 func (o *ackOp) planJournal(now int64) jobs.Result {
 	a := journalAck{ackOp: o, queue: o.consumer.queue, scheduler: o.consumer.scheduler, now: now}
+	if o.journal.Verb == journal.VerbDone && a.queue.journals.IsDigest(o.seq) {
+		o.journal.RestartsIfUnread = true
+	}
 	attempt := a.scheduler.Attempt(o.seq)
 	if !o.holdsLease(attempt) {
 		return a.planWithoutLease()
@@ -108,6 +111,8 @@ func (a *journalAck) checkVerb() (rejection string) {
 		return ""
 	case a.kind == replyWait:
 		_, rejection = q.batches.prepareWait(a.seq, a.awaitedBatches)
+	case a.journal.Await.HasAll && q.digests.CheckLevel() != nil:
+		return jsapi.ReplyErrPrefix + q.digests.CheckLevel().Description
 	case a.journal.Verb == journal.VerbAwait:
 		a.awaited, rejection = q.batches.prepareWait(a.seq, a.journal.Await.Batches)
 	case a.journal.Verb == journal.VerbRestart:
@@ -262,7 +267,7 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	q.journals.AlignDeadlines(a.seq, waits, a.now)
 	sources := journal.Sources{
 		Signals: q.steps.Named(a.seq, waits.Signals()...), Mailbox: q.journals.Mailbox(a.seq),
-		Ended: q.batches.set.Poll(a.seq, a.awaited.batches), Now: a.now,
+		Ended: q.batches.set.Poll(a.seq, a.awaited.batches), Now: a.now, ListBytes: q.sender.MaxPayload() / 4,
 	}
 	defer q.batches.scheduleNextStep()
 	answer, events := sources.Events(waits, a.savedAt, a.answerLimit())

@@ -31,6 +31,7 @@
 //	ack_steps.go, steps.go      checkpoints and signals
 //	ack_journal.go              the replies of workflows; also ack_unread.go, suspensions.go and versions.go
 //	unread_letter.go            the dead letter for the unread messages of a workflow that is done
+//	digests.go                  the messages that publishes carry
 //	replaced.go                 workflows that outlast their replacement
 //	batches.go                  batches and their waiters; also batches_members.go, batches_skip.go and children.go
 //	kept.go, relatives.go       the descendants that a death cancels, and the relatives that a redrive brings back

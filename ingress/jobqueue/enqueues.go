@@ -5,34 +5,35 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // The outcomes of a coalesced enqueue are kept for at least one enqueuePeriod, and at most two.
 const enqueuePeriod = int64(2 * time.Minute)
 
-// periodSize is the size of an encoded period, which is a time divided by enqueuePeriod.
+// periodSize is the size of an encoded period, which is a time divided by Enqueues.period.
 const periodSize = 4
 
-// Enqueues stores the outcomes of recent coalesced enqueues, so that a repeated message gets the same reply and stores no
-// job. Each has one row. The rows are grouped by period, and a period is deleted as one range. Another row lists the
+// Enqueues stores the outcomes of recent enqueues by their IDs, so that a repeat gets the same reply and stores
+// nothing. Each has one row. The rows are grouped by period, and a period is deleted as one range. Another row lists the
 // periods, so there is nothing in memory to reload after a plan rebuild.
 type Enqueues struct {
-	queue *Queue
-	key   []byte // scratch space
+	queue          *Queue
+	period         int64
+	listKind, kind byte   // of the rows
+	key            []byte // scratch space
 }
 
 // Enqueues returns the argument of publish.NewCoalesced.
 func (q *Queue) Enqueues() *Enqueues { return &q.enqueues }
 
 func (e *Enqueues) readPeriods() []byte {
-	list, _ := e.queue.rows.Get([]byte{rowkind.EnqueuePeriods})
+	list, _ := e.queue.rows.Get([]byte{e.listKind})
 	return list
 }
 
 func (e *Enqueues) rowKey(period, id []byte) []byte {
-	e.key = append(append(append(e.key[:0], rowkind.Enqueue), period...), id...)
+	e.key = append(append(append(e.key[:0], e.kind), period...), id...)
 	return e.key
 }
 
@@ -51,26 +52,26 @@ func (e *Enqueues) Get(id []byte) (outcomes []byte, ok bool) {
 func (e *Enqueues) Put(id, outcomes []byte) {
 	rows := e.queue.rows
 	list := e.readPeriods()
-	current := uint32(e.queue.now() / enqueuePeriod)
+	current := uint32(e.queue.now() / e.period)
 	if len(list) == 0 || binary.BigEndian.Uint32(list[len(list)-periodSize:]) < current { // the clock may have gone back
 		list = binary.BigEndian.AppendUint32(slices.Clone(list), current)
-		rows.Put([]byte{rowkind.EnqueuePeriods}, list)
+		rows.Put([]byte{e.listKind}, list)
 		e.updateTimer()
 	}
 	rows.Put(e.rowKey(list[len(list)-periodSize:], id), outcomes)
 }
 
 // firstExpiry returns when the first of some periods may be deleted, or 0 if there is none.
-func firstExpiry(periods []byte) int64 {
+func (e *Enqueues) firstExpiry(periods []byte) int64 {
 	if len(periods) < periodSize {
 		return 0
 	}
-	return (int64(binary.BigEndian.Uint32(periods)) + 2) * enqueuePeriod
+	return (int64(binary.BigEndian.Uint32(periods)) + 2) * e.period
 }
 
 func (e *Enqueues) updateTimer() {
 	if e.queue.canChange() { // otherwise SetUnloaded calls it, or the queue is gone
-		e.queue.group.Timers.Set(e, firstExpiry(e.readPeriods()))
+		e.queue.group.Timers.Set(e, e.firstExpiry(e.readPeriods()))
 	}
 }
 
@@ -89,18 +90,18 @@ type expireEnqueuesOp struct {
 
 // Plan implements plan.Op.
 func (o *expireEnqueuesOp) Plan(p *plan.Planner) uint64 {
-	q := o.enqueues.queue
+	e, q := o.enqueues, o.enqueues.queue
 	if !q.canChange() {
 		return 0
 	}
-	if rows, list := q.rows, o.enqueues.readPeriods(); len(list) > 0 && firstExpiry(list) <= p.Now() {
-		end := binary.BigEndian.AppendUint32([]byte{rowkind.Enqueue}, binary.BigEndian.Uint32(list)+1)
-		rows.DeleteRange([]byte{rowkind.Enqueue}, end)
+	if rows, list := q.rows, e.readPeriods(); len(list) > 0 && e.firstExpiry(list) <= p.Now() {
+		end := binary.BigEndian.AppendUint32([]byte{e.kind}, binary.BigEndian.Uint32(list)+1)
+		rows.DeleteRange([]byte{e.kind}, end)
 		list = list[periodSize:]
 		if len(list) > 0 {
-			rows.Put([]byte{rowkind.EnqueuePeriods}, list)
+			rows.Put([]byte{e.listKind}, list)
 		} else {
-			rows.Delete([]byte{rowkind.EnqueuePeriods})
+			rows.Delete([]byte{e.listKind})
 		}
 	}
 	return q.stream.DependsOn()

@@ -53,6 +53,7 @@ type Queue struct {
 	removals    *removals
 	outputs     *outputs
 	enqueues    Enqueues
+	digests     *digests
 	stats       recorder
 	restore     restored.State
 
@@ -83,7 +84,8 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 		rules:       jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
 	}
 	s.SetIndexer(q)
-	q.enqueues.queue, q.stats.queue = q, q
+	q.stats.queue = q
+	q.enqueues = Enqueues{queue: q, period: enqueuePeriod, listKind: rowkind.EnqueuePeriods, kind: rowkind.Enqueue}
 	rows := s.JobRows(wholeQueue)
 	rows.Filter(rowkind.Unique)
 	rows.Filter(rowkind.Enqueue)
@@ -96,6 +98,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.loadRestore()
 	q.journals = journal.Load(rows)
 	q.suspensions.queue = q
+	q.digests = newDigests(q)
 	q.journals.UseTimeline(g.Clock.Timeline)
 	q.steps = steps.Load(q.rows, g.Features.Current)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
@@ -155,6 +158,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	q.kept.schedulePoll(0)
 	q.outputs.sweeper.schedulePoll(0)
 	q.enqueues.updateTimer()
+	q.digests.ids.updateTimer()
 	q.late.wake()
 	q.stats.depth = q.sumJobCounts()
 	q.group.Post(q.startMovingDead)
@@ -214,6 +218,7 @@ func (q *Queue) Detach() {
 	if q != nil {
 		q.group.Timers.Set(q.batches, noTimer)
 		q.group.Timers.Set(&q.enqueues, noTimer)
+		q.group.Timers.Set(&q.digests.ids, noTimer)
 		q.group.Timers.Set(q.kept, noTimer)
 		q.group.Timers.Set(&q.removals.sweeper, noTimer)
 		q.group.Timers.Set(&q.outputs.sweeper, noTimer)

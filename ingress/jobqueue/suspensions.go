@@ -114,7 +114,9 @@ func (x controlIndex) Send(m *record.Message, topic, id string, value []byte) er
 	if err := q.journals.Send(m.Seq, topic, id, value, q.suspensions.stampArrival()); err != nil {
 		return err
 	}
-	q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool { return slices.Contains(w.Topics, topic) })
+	q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool {
+		return slices.Contains(w.Topics, topic) && (!w.All || q.journals.Mailbox(m.Seq).FillsList(topic))
+	})
 	return nil
 }
 

@@ -56,6 +56,10 @@ func ReusesID(header []byte) bool {
 
 // checkDependentHeaders validates the headers that are valid only together with another header or a setting of the queue.
 func (r Rules) checkDependentHeaders(h *headers) string {
+	if h.message != nil { // a publish that may have a message has removed the header by now
+		return jsapi.HdrJobMessage + " cannot be part of a schedule, an atomic or fast batch, or an import: " +
+			"publish the job by itself"
+	}
 	if h.parent == nil && h.position == nil && h.empty == nil && h.reuseID == nil && h.maxDelay == nil {
 		return ""
 	}

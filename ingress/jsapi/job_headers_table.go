@@ -44,6 +44,10 @@ const (
 	HdrJobPosition = "Holdfast-Position"
 	// HdrJobEmpty lists the batches of HdrJobAfter that have no members.
 	HdrJobEmpty = "Holdfast-Empty"
+	// HdrJobMessage is a message for the job that has the HdrJobUnique name, which is stored first if there is none.
+	HdrJobMessage = "Holdfast-Message"
+	// MessageInBase64 precedes the value of such a message if that is in base64.
+	MessageInBase64 = "base64:"
 )
 
 const (
@@ -69,6 +73,7 @@ var jobHeaders = []struct{ name, accepts string }{
 	{HdrJobReplace, "true"},
 	{HdrJobMaxDelay, "a duration from 0s to 8784h"},
 	{HdrJobReuseID, "true"},
+	{HdrJobMessage, "a topic, a space, and up to 1 MiB of JSON, or else base64: and the encoded JSON"},
 	{HdrJobParent, "the ack subject of a running job"},
 	{HdrJobPosition, "a number from 0 to 999999"},
 	{HdrJobEmpty, "batch names that are also in " + HdrJobAfter},

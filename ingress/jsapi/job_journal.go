@@ -22,6 +22,8 @@ type JobWait struct {
 	Signals []string `json:"signals,omitempty"`
 	Topics  []string `json:"topics,omitempty"`
 	Batch   string   `json:"batch,omitempty"`
+	// All collects the messages of the wait's one topic until its deadline, or until they fill a list.
+	All bool `json:"all,omitempty"`
 	// Ask is the ID of an ask, whose answer ends the wait.
 	Ask string `json:"ask,omitempty"`
 	// Until is the deadline in Unix milliseconds, or 0 for none.

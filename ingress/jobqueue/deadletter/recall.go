@@ -117,7 +117,7 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 	}
 	switch m := letters.Planned(seq); {
 	case m == nil || !o.isOwnJob(m.Header): // the job has no letter
-	case to.Config().DenyDelete || o.causedDeath(m.Header) || hasFailureJob(m): // the letter must stay
+	case to.Config().DenyDelete || o.causedDeath(m.Header) || hasFailureJob(m) || o.hasUnreadOfDigest(m): // it must stay
 		o.result = jobs.LeaseLost
 	default:
 		letters.Remove(seq)
@@ -125,6 +125,15 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 		o.result = jobs.Finished
 	}
 	return to.DependsOn()
+}
+
+// hasUnreadOfDigest reports whether a letter keeps messages that publishes have carried.
+func (o *recallOp) hasUnreadOfDigest(letter *record.Message) bool {
+	if !hasJournal(letter) {
+		return false
+	}
+	journals := o.queue.Journals()
+	return journals.IsDigest(letter.Seq) && journals.Mailbox(letter.Seq).Unread() != nil
 }
 
 // isOwnJob reports whether a letter belongs to the acked job, and not to a job with the same sequence in an earlier

@@ -111,12 +111,16 @@ func (q *Queue) isPastFailureJob(failed, failureJob uint64) bool {
 	return !storesOf(from.Plan()).Failures.MayDescribe(failed)
 }
 
-// checkBesideReplacement is checkAccepted. But a debounced workflow that must finish continues beside a later job that has
-// its unique name, so it removes that name from the job.
+// checkBesideReplacement is checkAccepted. But a digest, or a debounced workflow that must finish, continues beside a later
+// job that has its unique name, so it removes that name from the job.
 func (q *Queue) checkBesideReplacement(letter, job *record.Message, how options) skipCause {
 	cause := checkAccepted(q.stream, job)
-	resumesDebounced := cause == skipDuplicate && !how.restart && hasJournal(letter) && jobs.Replaces(job.Header)
-	if !resumesDebounced || !q.Journals().FinishesIfReplaced(letter.Seq) {
+	if cause != skipDuplicate || how.restart || !hasJournal(letter) {
+		return cause
+	}
+	journals := q.Journals()
+	finishesDebounced := jobs.Replaces(job.Header) && journals.FinishesIfReplaced(letter.Seq)
+	if !finishesDebounced && !journals.IsDigest(letter.Seq) {
 		return cause
 	}
 	job.Header = jobs.WithoutHeaders(job.Header, jsapi.HdrJobUnique, jsapi.HdrJobReplace, jsapi.HdrJobMaxDelay)

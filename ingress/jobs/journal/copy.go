@@ -24,7 +24,7 @@ func (s *Store) copyState(to *Store, from head, next uint64) uint64 {
 		return 0
 	}
 	h := head{
-		flags:   from.flags & (flagSplit | flagCancelsChildren | flagFinishes | flagBegun | flagPassedOn),
+		flags:   from.flags & (flagSplit | flagCancelsChildren | flagFinishes | flagBegun | flagPassedOn | flagDigest),
 		version: from.version, entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes,
 	}
 	h.journalID = s.copyRows(to, rowkind.JournalLine, from.journalID)

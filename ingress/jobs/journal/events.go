@@ -3,6 +3,7 @@ package journal
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
@@ -18,6 +19,8 @@ type Sources struct {
 	// Ended has the times of the awaited batches that have ended.
 	Ended map[string]int64
 	Now   int64
+	// ListBytes bounds the messages in the event of a wait for all.
+	ListBytes int
 }
 
 // event is the end of a wait.
@@ -28,6 +31,8 @@ type event struct {
 	Seq   uint64 `json:"seq,omitempty"`
 	Time  int64  `json:"time"`
 	Value []byte `json:"value,omitempty"`
+	// Values are the messages of a wait for all, from Seq on.
+	Values [][]byte `json:"values,omitempty"`
 
 	at   int64 // in nanoseconds
 	wait *jsapi.JobWait
@@ -50,8 +55,36 @@ func (in *inbox) peekNext(topic string) mailbox.Message {
 	return m
 }
 
+// listEvent is firstEvent for a wait for all messages.
+func (src *Sources) listEvent(w *jsapi.JobWait, in *inbox) event {
+	topic := w.Topics[0]
+	due := w.Until != 0 && w.Until <= src.Now/millisecond
+	if !due && !src.Mailbox.FillsList(topic) {
+		return event{}
+	}
+	list, full := src.Mailbox.List(topic, in.used[topic], src.ListBytes)
+	e := event{Wait: w.Name, Type: "timeout", at: math.MaxInt64, wait: w}
+	if due {
+		e.at = (w.Until+1)*millisecond - 1
+	}
+	if full {
+		e.at = min(e.at, list[len(list)-1].Time)
+	} else if !due { // another wait has used some of the messages
+		return event{}
+	}
+	for _, m := range list {
+		e.Type, e.Name, e.Seq = "messages", topic, list[0].Seq
+		e.Values = append(e.Values, m.Value)
+	}
+	e.Time = e.at / millisecond
+	return e
+}
+
 // firstEvent returns the earliest event that ends a wait. Its Type is empty if the wait is still open.
 func (src *Sources) firstEvent(w *jsapi.JobWait, in *inbox) (first event) {
+	if w.All {
+		return src.listEvent(w, in)
+	}
 	if ask, _ := src.Mailbox.Ask(w.Ask); ask.Answered != 0 { // it was in time, or it would not have been stored
 		return event{Wait: w.Name, Type: "answer", Name: ask.ID, Time: ask.Answered / millisecond, at: ask.Answered, wait: w}
 	}
@@ -104,7 +137,7 @@ func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
 			return
 		}
 		if first.Seq != 0 {
-			in.used[first.Name]++
+			in.used[first.Name] += uint64(max(len(first.Values), 1))
 			delete(in.next, first.Name)
 		}
 		*first = event{}

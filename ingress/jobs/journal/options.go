@@ -35,6 +35,17 @@ func (s *Store) CancelsChildren(seq uint64) bool {
 	return s.readHead(seq).flags&flagCancelsChildren != 0
 }
 
+// MarkDigest is called for a stored job that has got the message of a publish. No replacement ends the job from now on.
+func (s *Store) MarkDigest(seq uint64) {
+	if h := s.readHead(seq); h.flags&flagDigest == 0 {
+		h.flags |= flagDigest | flagFinishes
+		s.putHead(seq, &h)
+	}
+}
+
+// IsDigest reports whether MarkDigest was called for a job, which must then not be done while it has unread messages.
+func (s *Store) IsDigest(seq uint64) bool { return s.readHead(seq).flags&flagDigest != 0 }
+
 // RestartForUnread is Restart with the same arguments, for a job that would end with unread messages.
 func (s *Store) RestartForUnread(seq uint64, version uint32, now int64) {
 	h := s.readHead(seq)

@@ -38,6 +38,9 @@ const (
 	flagWithdrawn // a late message has withdrawn a timeout after the handler had returned
 	flagPassedOn  // the job was made for the unread messages of another one
 	flagNoHandler // like flagUnreadable, because the worker had no handler for the job
+
+	// From feature level 17.
+	flagDigest // a publish has carried a message to the job
 )
 
 // head is the row of a job that has any state. It names and sums up the job's other rows.

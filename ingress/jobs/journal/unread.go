@@ -96,11 +96,14 @@ func (s *Store) Withdraw(seq uint64, wait *MessageWait, now int64) {
 func (s *Store) HasWithdrawn(seq uint64) bool { return s.readHead(seq).flags&flagWithdrawn != 0 }
 
 // ReturnMessages puts the messages back into a job's mailbox that an append has given up. Each is the value of an entry
-// of the kind forget that names its topic.
+// of the kind forget that names its topic, or with "all" an element of that value.
 func (s *Store) ReturnMessages(seq uint64, a *Append, now int64) {
 	for line := range bytes.Lines(a.Entries) {
 		text, value, _ := bytes.Cut(line[:len(line)-1], []byte{'\t'})
-		var entry struct{ Kind, Topic string }
+		var entry struct {
+			Kind, Topic string
+			All         bool
+		}
 		if !bytes.Contains(text, []byte(`"forget"`)) || json.Unmarshal(text, &entry) != nil {
 			continue
 		}
@@ -109,7 +112,13 @@ func (s *Store) ReturnMessages(seq uint64, a *Append, now int64) {
 			continue
 		}
 		box := mailbox.Open(s.rows, h.mailboxID)
-		box.Return(entry.Topic, value, now)
+		var list []json.RawMessage
+		if !entry.All || json.Unmarshal(value, &list) != nil || len(list) > mailbox.MaxListed {
+			list = []json.RawMessage{value}
+		}
+		for _, message := range slices.Backward(list) {
+			box.Return(entry.Topic, message, now)
+		}
 		h.mailBytes = uint64(box.Bytes())
 		s.putHead(seq, &h)
 	}

@@ -34,6 +34,8 @@ type Await struct {
 	} `json:"waits"`
 	// Batches are those of the waits, each once.
 	Batches []string `json:"-"`
+	// HasAll is set if one of the waits is for all messages.
+	HasAll bool `json:"-"`
 }
 
 func (a *Await) parse(text []byte) (rejection string) {
@@ -53,6 +55,7 @@ func (a *Await) parse(text []byte) (rejection string) {
 		if !w.IsTimer() {
 			counted++
 		}
+		a.HasAll = a.HasAll || w.All
 		hasTwoDeadlines := w.Until > 0 && w.Timeout != nil
 		switch {
 		case w.Until < 0 || hasTwoDeadlines:
@@ -77,6 +80,8 @@ func checkWait(w *jsapi.JobWait) (rejection string) {
 		return badJournal("invalid name of a wait %.64q: use 1 to %d bytes", w.Name, MaxName)
 	case w.Ask != "" && (jsapi.AskSeq(w.Ask) == 0 || len(names)+len(w.Batch) > 0):
 		return badJournal(`wait %.64q needs the ID of an ask as "ask", and takes no other source with it`, w.Name)
+	case w.All && (len(w.Topics) != 1 || len(w.Signals)+len(w.Batch) > 0):
+		return badJournal(`wait %.64q needs one topic for "all", and takes no other source with it`, w.Name)
 	case len(names) > maxWaits:
 		return tooLarge("wait %.64q may have %d signals and topics: send the events to one topic", w.Name, maxWaits)
 	}

@@ -84,6 +84,10 @@ const (
 	JournalPutOff    = 165 // by job and part: why a worker could not read it
 	Mailbox          = 167 // by mailbox; the next byte tells its rows apart
 
+	// Package jobqueue: the IDs of the messages of digests. A purge keeps them.
+	MessageIDPeriods = 168 // the periods that have rows
+	MessageID        = 169 // by period and hash
+
 	// Package failure. A purge deletes all but FailureTasks as one range.
 	FailureTasks      = 176 // the declarations
 	FailureRecord     = 177 // by failure job

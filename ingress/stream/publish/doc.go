@@ -62,5 +62,6 @@
 //	rollup        a message with Nats-Rollup, which removes the earlier messages of its subject or stream (rollup.go)
 //	schedule      a stored message with Nats-Schedule; each firing of its timer stores a new message (schedule*.go)
 //	atomic batch  messages that are stored all or not at all; a fast batch shares only its acks (batch.go)
+//	digest        a job that gets the messages of the publishes with its unique name (digest.go)
 //	job batch     a group of jobs whose completion a queue tracks; each of those jobs is a member (members.go)
 package publish

@@ -95,6 +95,9 @@ func (t *Target) checkArguments(payload []byte) *jsapi.Error {
 // resolveJob runs the checks of a job or a schedule. If stop is true, the message must not be stored: o.err rejects it, or
 // o.ack marks it as a duplicate.
 func (o *Op) resolveJob(s *plan.Stream) (stop bool) {
+	if o.message != nil {
+		return o.resolveDigest(s)
+	}
 	o.resolveJobIdentity(s)
 	if o.err == nil {
 		o.resolveWithBatches()

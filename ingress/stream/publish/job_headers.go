@@ -31,6 +31,9 @@ func (o *Op) prepareJobHeaderBlock() *jsapi.Error {
 	if err := jobs.CheckHeader(o.header, o.payload); err != nil {
 		return err
 	}
+	if err := o.cutMessage(); err != nil {
+		return err
+	}
 	o.header = o.target.jobs.rules.WithoutCopiedNames(o.subject, o.header)
 	return o.checkAndRemoveNoTenant()
 }

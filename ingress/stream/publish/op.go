@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/jobs/digest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -32,6 +33,7 @@ type Op struct {
 	toRepublish *pendingRepublish // sent by Done, if the stream republishes
 	rollup      Rollup            // set if its rollup runs in steps
 	unacked     *int              // see CountUnacked
+	message     *digest.Message   // set if it carries a message for its job
 
 	// The outcome of the last Plan: err if the publish is rejected, and otherwise ack.
 	err *jsapi.Error
@@ -97,7 +99,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if o.err != nil {
 		return o.reportRejectedMember(s, dependsOn)
 	}
-	if stop { // a duplicate
+	if stop { // a duplicate, or a message for an existing job
 		return dependsOn
 	}
 	if len(o.parsed.Rollup) > 0 && !o.reserveRollup(s, s.NextSeq()) {

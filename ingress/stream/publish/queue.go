@@ -16,6 +16,9 @@ type JobQueue interface {
 	JobBatches
 	Schedules
 
+	// Digests returns the part that takes the messages of publishes.
+	Digests() Digests
+
 	// MayLimitTenants reports whether any tenant may have a limit on its stored jobs.
 	MayLimitTenants() bool
 	// AdmitTenant returns an error if a tenant has no space for one more job after a number of others, under a

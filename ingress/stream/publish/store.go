@@ -21,6 +21,9 @@ func (o *Op) planMessage(p *plan.Planner, s *plan.Stream) {
 	} else if o.toRepublish != nil {
 		o.toRepublish.message = stored
 	}
+	if o.message != nil {
+		o.target.jobs.Digests().Start(o.ack.Seq, o.message)
+	}
 	o.updateQuota(s)
 	if o.target.Ages != nil {
 		o.expiryDue = o.target.Ages.Age(s, o.expiryDue)
