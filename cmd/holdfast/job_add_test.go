@@ -73,6 +73,20 @@ func TestJobAddReadsNumbersWithLeadingZeros(t *testing.T) {
 	j.job(shell.ExitFailed, "add Q a x --priority 010", "Holdfast-Priority")
 }
 
+func TestJobAddWithAMessage(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--max-attempts 3")
+	j.job(shell.ExitOK, "add Q digest {} --unique ada --id one --message alerts -1", "Job 1 has got the message.")
+	j.job(shell.ExitOK, "add Q digest {} --unique ada --id one --message alerts -1", "Nothing was stored, because job 1")
+	j.pipe(shell.ExitOK, "", "add", "Q", "--message", "alerts", "{\n}", "digest", "{}", "--unique", "ada")
+	j.job(shell.ExitOK, "info Q 1 --json", `"alerts": 2`)
+	j.job(shell.ExitUsage, "add Q digest {} --message alerts 1", "needs --unique")
+	j.job(shell.ExitUsage, "add Q digest {} --message alerts --unique ada", "needs JSON")
+	j.job(shell.ExitUsage, "add Q digest {} --unique ada --message alerts", "needs JSON")
+	j.job(shell.ExitUsage, "add Q digest {} --unique ada --message a 1 --message b 2", "one message")
+	j.job(shell.ExitFailed, "add Q digest {} --unique ada --message alerts 1 --ttl 1h", "not stored", "drop its messages")
+}
+
 func TestJobAddOptions(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "--max-attempts 3")

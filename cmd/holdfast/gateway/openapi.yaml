@@ -38,6 +38,7 @@ paths:
         - {name: Holdfast-Id, in: header, schema: {type: string}, description: "The same as Idempotency-Key."}
         - {name: Holdfast-Reuse-Id, in: header, schema: {type: string, enum: ["true"]}, description: "Takes the ID of a dead or cancelled job."}
         - {name: Holdfast-Unique, in: header, schema: {type: string}, description: "The job is a duplicate while one with this name is stored."}
+        - {name: Holdfast-Message, in: header, schema: {type: string}, description: "A topic, a space and JSON, for the workflow that has the unique name. The ID then names this message."}
         - {name: Holdfast-Replace, in: header, schema: {type: string, enum: ["true"]}, description: "Replaces the job that has the unique name."}
         - {name: Holdfast-Max-Delay, in: header, schema: {type: string}, description: "The longest total delay of a chain of replacements."}
         - {name: Holdfast-Max-Attempts, in: header, schema: {type: integer, minimum: 1, maximum: 10000}, description: "The number of attempts."}

@@ -46,6 +46,8 @@ func (c *addCmd) Validate() error {
 		return errors.New("--lines reads standard input; leave the payload out")
 	case c.Lines && c.waits():
 		return errors.New(`--wait takes one job; with --lines, give --batch and use "holdfast job wait --batch"`)
+	case o.Message != "" && o.Unique == "":
+		return errors.New("--message needs --unique, which names the job that gets it")
 	case c.Lines && cmp.Or(o.ID, o.Unique, o.Debounce) != "":
 		return errors.New("--id, --unique and --debounce name one job, so they do not work with --lines")
 	}
@@ -138,7 +140,12 @@ func (c *addCmd) payload(ctx context.Context, out *enqueuer) ([]byte, error) {
 // report prints the job's sequence, or with --wait its result.
 func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
 	text := fmt.Sprintf("Job %d is stored.", job.Seq)
-	if job.Duplicate {
+	switch hasMessage := c.Options.Message != ""; {
+	case hasMessage && job.Duplicate:
+		text = fmt.Sprintf("Nothing was stored, because job %d has got a message with the same ID.", job.Seq)
+	case hasMessage:
+		text = fmt.Sprintf("Job %d has got the message.", job.Seq)
+	case job.Duplicate:
 		text = fmt.Sprintf("Nothing was stored, because job %d has the same ID or unique name.", job.Seq)
 	}
 	if !c.waits() {

@@ -60,6 +60,7 @@ func (o *jobOptions) flagHeaders() map[string]string {
 		jsapi.HdrJobPriority:  priorityNumber(o.Priority),
 		jsapi.HdrJobID:        string(o.ID),
 		jsapi.HdrJobUnique:    string(cmp.Or(o.Unique, o.Debounce)),
+		jsapi.HdrJobMessage:   string(o.Message),
 		jsapi.HdrJobMaxDelay:  durationText(o.MaxDelay),
 		jsapi.HdrJobKey:       string(o.Key),
 		jsapi.HdrJobTenant:    string(o.Tenant),

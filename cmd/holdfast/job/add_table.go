@@ -35,6 +35,7 @@ type jobOptions struct {
 	ID          natsclient.Value `new:"" name:"id" once:"" placeholder:"ID" help:"Store nothing if a stored or recorded job has this ID."`
 	ReuseID     bool             `name:"reuse-id" help:"Take the ID even if a dead or cancelled job has it."`
 	Unique      natsclient.Value `new:"" once:"" xor:"unique" placeholder:"NAME" help:"Store nothing while a job of the task with this name is waiting or running."`
+	Message     messageFlag      `placeholder:"TOPIC JSON" help:"Give a message to the workflow with the --unique name, which is stored first if there is none. --id then names the message."`
 	Debounce    natsclient.Value `new:"" once:"" xor:"unique" placeholder:"NAME" help:"Replace the job of the task that has this name. With --delay, only the last of a burst runs."`
 	MaxDelay    *time.Duration   `type:"wait" placeholder:"DURATION" help:"Longest time for which --debounce puts the job off."`
 	Key         natsclient.Value `new:"" once:"" placeholder:"KEY" help:"Jobs with the same key run one at a time, in order."`
