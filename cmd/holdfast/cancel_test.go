@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
@@ -78,7 +79,8 @@ func TestOneCommandUndoesARemoval(t *testing.T) {
 	j.want(shell.ExitOK, "purge Q -f --filter q.a", "queue undo Q 3")
 	j.add("q.a", "Holdfast-Id:a")
 	j.want(shell.ExitFailed, "undo Q --since 1h", "undo 3 removals of Q, with 1 job")
-	j.want(shell.ExitOK, "undo Q --since 1h -f", "Omitted 1: another job or schedule has taken its ID")
+	j.want(shell.ExitOK, "undo Q --since 1h -f", "Omitted 1: another job or schedule has taken its ID", "(job 6)")
+	j.want(shell.ExitFailed, "purge Q -f --filter a", "--filter takes a subject", "which are q.>")
 
 	j.want(shell.ExitOK, "purge Q -f --permanent", "cannot be undone, because it was requested as permanent")
 	j.want(shell.ExitFailed, "undo Q 4", "no removal 4")
@@ -88,6 +90,27 @@ func TestOneCommandUndoesARemoval(t *testing.T) {
 	j.want(shell.ExitOK, "edit Q --keep-removed 0s -f", "3d -> 0s")
 	j.add("q.a")
 	j.want(shell.ExitOK, "purge Q -f", "cannot be undone, because the queue's setting")
+}
+
+func TestAResetWithAPromptAlsoDropsEarlierRemovals(t *testing.T) {
+	t.Parallel()
+	j := newFamily(t)
+	j.want(shell.ExitOK, "purge Q -f", "queue undo Q 1")
+	reset := func(meanwhile func()) error {
+		_, err := j.runWith("purge Q --everything --permanent", func(p *natsclient.Process) {
+			p.Terminal = readerFunc(func(answer []byte) (int, error) {
+				meanwhile()
+				return copy(answer, "y\n"), nil
+			})
+		})
+		return err
+	}
+	if err := reset(func() { j.add("q.a") }); err == nil || !strings.Contains(err.Error(), "new jobs during the prompt") {
+		t.Fatalf("a job arrived during the prompt, and the reset returned %v", err)
+	}
+	j.wantSeqs("", 3)
+	j.must(reset(func() {}))
+	j.want(shell.ExitOK, "undo Q", "no purge or cancel")
 }
 
 func TestPromptsInspectAThousandJobs(t *testing.T) {

@@ -79,7 +79,7 @@ func TestTenantEraseAsksAndLeavesATrail(t *testing.T) {
 	holdfast(shell.ExitOK, "tenant ls Q --paused", "No tenant")
 	holdfast(shell.ExitOK, "tenant info Q other", "1 queued")
 	poll.For(t, "the lines in the trail", func() bool {
-		return logs.FilterField(zap.String("action", "erase jobs")).FilterField(zap.String("tenant", "acme")).Len() == 3
+		return logs.FilterField(zap.String("action", "erase jobs")).FilterField(zap.String("tenant", "acme")).Len() == 4
 	})
 }
 

@@ -176,7 +176,7 @@ func (k *keptJobs) resume(seq uint64, entry *kept.Job, next *record.Message) (si
 func (k *keptJobs) detach(seq uint64, entry *kept.Job, why jsapi.Omission) {
 	k.store.Detach(seq, entry)
 	k.endRoot(seq, 0)
-	k.queue.removals.noteLeft(entry, why)
+	k.queue.removals.noteLeft(seq, entry, why)
 }
 
 func (k *keptJobs) noteRedrive(seq uint64) {

@@ -98,7 +98,7 @@ func (r *removals) endJob(m *record.Message, job *jobs.Job, why endCause) {
 	q := r.queue
 	if current := r.store.Keeper(why.removal); current != nil {
 		if omission := r.whyNotKept(m, job); omission != "" {
-			current.Omit(omission)
+			current.Omit(m.Seq, omission)
 		} else {
 			why.keptFor, why.entry = why.removal, r.entryOf(m, job)
 		}
@@ -195,7 +195,7 @@ func (r *removals) noteKept(entry *kept.Job) {
 }
 
 // noteLeft is called for every job that keptJobs drops or resumes. why is empty if the job is resumed.
-func (r *removals) noteLeft(entry *kept.Job, why jsapi.Omission) {
+func (r *removals) noteLeft(seq uint64, entry *kept.Job, why jsapi.Omission) {
 	current := r.store.Keeper(entry.Root)
 	if current == nil {
 		return
@@ -204,7 +204,7 @@ func (r *removals) noteLeft(entry *kept.Job, why jsapi.Omission) {
 	if why == "" {
 		current.Resumed++
 	} else {
-		current.Omit(why)
+		current.Omit(seq, why)
 	}
 }
 

@@ -24,9 +24,7 @@ func (r *removals) Undo(numbers []uint64) ([]jsapi.JobRemoval, *jsapi.Error) {
 	if len(r.store.Undoing) == 0 {
 		for _, number := range numbers {
 			current := r.store.Edit(number)
-			current.Undone, current.Error, current.OpenAt = true, "", 0
-			delete(current.Omitted, jsapi.OmittedLaterCancel)
-			delete(current.Omitted, jsapi.OmittedNotAccepted)
+			current.BeginUndo()
 			delete(r.open, current.Token)
 		}
 		r.store.Undoing = numbers

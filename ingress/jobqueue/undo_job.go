@@ -42,7 +42,7 @@ func (o *undoOp) resumeJob(from *removal.Removal, seq uint64) (size uint64, _ *j
 		return x.entry.Size, nil
 	}
 	if why := o.obstacle(from, &x); why != "" {
-		from.Omit(why)
+		from.Omit(seq, why)
 		return x.entry.Size, nil
 	}
 	if x.lostName && x.becomeLateFiring() {

@@ -1,12 +1,18 @@
 package jsapi
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 const (
 	// DefaultKeepRemoved is the value of MetaKeepRemoved in a queue that does not set it.
 	DefaultKeepRemoved = 72 * time.Hour
 	// MaxRemovedJobs is the most removed jobs that a queue keeps.
 	MaxRemovedJobs = 1_000_000
+	// MaxNamedOmissions is the most jobs that a removal names for each Omission.
+	MaxNamedOmissions = 20
 )
 
 // KeepRemoved returns MetaKeepRemoved of a validated job queue, or its default.
@@ -64,14 +70,30 @@ type JobRemoval struct {
 	Schedules uint64 `json:"schedules,omitempty"`
 	Kept      uint64 `json:"kept"`
 	Resumed   uint64 `json:"resumed,omitempty"`
-	// Omitted counts the jobs that an undo does not resume.
-	Omitted map[Omission]uint64 `json:"omitted,omitempty"`
+	// Omitted counts the jobs that an undo does not resume, and OmittedJobs has the sequences of the first ones.
+	Omitted     map[Omission]uint64   `json:"omitted,omitempty"`
+	OmittedJobs map[Omission][]uint64 `json:"omitted_jobs,omitempty"`
 	// Permanent is why the removal keeps no jobs, or "".
 	Permanent string `json:"permanent,omitempty"`
 	// Undone is set from the start of an undo, and Undoing until its end. Error is why that undo has stopped early.
 	Undone  bool   `json:"undone,omitempty"`
 	Undoing bool   `json:"undoing,omitempty"`
 	Error   string `json:"error,omitempty"`
+}
+
+// ExplainOmitted returns a cause with the jobs that it concerns, as in "it was erased (jobs 4, 9)".
+func (r *JobRemoval) ExplainOmitted(why Omission) string {
+	jobs := r.OmittedJobs[why]
+	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(jobs), "[]"), " ", ", ")
+	switch count := r.Omitted[why]; {
+	case count == 1:
+		list = "job " + list
+	case count > uint64(len(jobs)):
+		list = "jobs " + list + " and others"
+	default:
+		list = "jobs " + list
+	}
+	return fmt.Sprintf("%s (%s)", why.explain(), list)
 }
 
 // Omission is why an undo does not resume a job.
@@ -91,8 +113,8 @@ const (
 	OmittedNotAccepted Omission = "not_accepted"
 )
 
-// Explain returns the cause as a clause about one job.
-func (o Omission) Explain() string {
+// explain returns the cause as a clause about one job.
+func (o Omission) explain() string {
 	return map[Omission]string{
 		OmittedReplaced:    "another job or schedule has taken its ID or its name",
 		OmittedErased:      "it was erased",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
@@ -42,6 +43,11 @@ func (k *purgeCmd) Run(p *natsclient.Process) error {
 		if err != nil {
 			return err
 		}
+		subjects := stream.Config.Subjects
+		if k.Filter != nil && !k.Dead && !k.History && result.Count == 0 && !jsapi.SubjectListsOverlap(subjects, []string{*k.Filter}) {
+			return fmt.Errorf("--filter takes a subject, and %s matches none of the subjects of %s, which are %s",
+				*k.Filter, k.Name, strings.Join(subjects, ", "))
+		}
 		return c.printRemoved(stream, result)
 	})
 }
@@ -77,6 +83,17 @@ func (k *purgeCmd) purgeStream(ctx context.Context, c *client, stream *jsapi.Str
 			return 0, err
 		}
 		body.Sequence = stream.State.LastSeq + 1 // messages that were published during the prompt stay
+	}
+	if !k.Force && !k.Dead && !k.History {
+		// Only a purge without a bound also removes the batches and the earlier removals.
+		now, err := c.Queue(ctx, name)
+		if err != nil {
+			return 0, err
+		}
+		if now.State.LastSeq != stream.State.LastSeq {
+			return 0, fmt.Errorf("%s got new jobs during the prompt, so nothing was removed; stop its producers, or add --force", name)
+		}
+		body.Sequence = 0
 	}
 	reply, err := natsclient.Request[jsapi.PurgeResponse](ctx, c.Client, c.Subject(jsapi.VerbStreamPurge, name), body)
 	if _, replied := errors.AsType[*jsapi.Error](err); err != nil && !replied {

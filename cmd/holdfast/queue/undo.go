@@ -138,7 +138,7 @@ func describeUndo(w io.Writer, removals []jsapi.JobRemoval) {
 		line(w, "Removal %d (%s) had %s. Resumed %d.", r.Number, nameOf(r),
 			jobsAndSchedules(r.Removed-r.Schedules, r.Schedules), r.Resumed)
 		for _, why := range slices.Sorted(maps.Keys(r.Omitted)) {
-			line(w, "  Omitted %d: %s.", r.Omitted[why], why.Explain())
+			line(w, "  Omitted %d: %s.", r.Omitted[why], r.ExplainOmitted(why))
 		}
 	}
 }

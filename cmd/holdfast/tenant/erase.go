@@ -70,6 +70,14 @@ func (e *eraseCmd) Run(p *natsclient.Process) error {
 }
 
 func (r *ref) eraseAll(ctx context.Context, c *natsclient.Client, total *erased) error {
+	// This erases the jobs that are kept for an undo. It also records the erasure for the backups, even if the queue has nothing.
+	reply, err := c.Jobs.ChangeJobs(ctx, r.Queue, jsapi.JobBulkRequest{
+		Action: "cancel", Erase: true, Tenant: string(r.Tenant), State: jsapi.JobSchedule, Seqs: []uint64{0},
+	})
+	if err != nil {
+		return err
+	}
+	total.Jobs = reply.Changed
 	for range maxPasses {
 		selection := jsapi.JobListRequest{Tenant: string(r.Tenant), State: jsapi.JobRunning}
 		running, err := c.Jobs.SearchAll(ctx, r.Queue, jsapi.JobSearchRequest{JobListRequest: selection})
@@ -91,17 +99,6 @@ func (r *ref) eraseAll(ctx context.Context, c *natsclient.Client, total *erased)
 		}
 		if found {
 			continue
-		}
-		// A backup may have data although the queue has none, so the server must learn of the erasure.
-		if *total == (erased{Tenant: total.Tenant}) {
-			var reply jsapi.JobBulkResponse
-			reply, err = c.Jobs.ChangeJobs(ctx, r.Queue, jsapi.JobBulkRequest{
-				Action: "cancel", Erase: true, Tenant: string(r.Tenant), State: jsapi.JobSchedule, Seqs: []uint64{0},
-			})
-			total.Jobs = reply.Changed // those that were kept for an undo
-		}
-		if err != nil {
-			return err
 		}
 		return r.configure(ctx, c, "", nil)
 	}

@@ -46,11 +46,23 @@ func IsRoot(root uint64) bool { return root >= kept.FirstRemoval }
 func IsPurge(root uint64) bool { return IsRoot(root) && root&1 != 0 }
 
 // Omit counts a job that an undo does not resume.
-func (r *Removal) Omit(why jsapi.Omission) {
-	if r.Omitted == nil {
-		r.Omitted = map[jsapi.Omission]uint64{}
+func (r *Removal) Omit(seq uint64, why jsapi.Omission) {
+	if len(r.OmittedJobs) == 0 {
+		r.Omitted, r.OmittedJobs = map[jsapi.Omission]uint64{}, map[jsapi.Omission][]uint64{}
 	}
 	r.Omitted[why]++
+	if len(r.OmittedJobs[why]) < jsapi.MaxNamedOmissions {
+		r.OmittedJobs[why] = append(r.OmittedJobs[why], seq)
+	}
+}
+
+// BeginUndo forgets the omissions whose jobs are still kept, because the undo examines those jobs again.
+func (r *Removal) BeginUndo() {
+	r.Undone, r.Error, r.OpenAt = true, "", 0
+	for _, why := range []jsapi.Omission{jsapi.OmittedLaterCancel, jsapi.OmittedNotAccepted} {
+		delete(r.Omitted, why)
+		delete(r.OmittedJobs, why)
+	}
 }
 
 // State is the value of the row that all removals share.
@@ -228,7 +240,7 @@ func (s *Store) DropOldest(why string) {
 // Describe returns a copy of the removal for a reply.
 func (r *Removal) Describe() jsapi.JobRemoval {
 	described := r.JobRemoval
-	described.Omitted = maps.Clone(r.Omitted)
+	described.Omitted, described.OmittedJobs = maps.Clone(r.Omitted), maps.Clone(r.OmittedJobs)
 	return described
 }
 

@@ -34,7 +34,7 @@ func newRemoval(r *jsapi.JobRemoval) *removal {
 	}
 	shown := &removal{JobRemoval: *r, Number: r.Number}
 	for _, cause := range slices.Sorted(maps.Keys(r.Omitted)) {
-		shown.Omitted = append(shown.Omitted, omission{r.Omitted[cause], cause.Explain()})
+		shown.Omitted = append(shown.Omitted, omission{r.Omitted[cause], r.ExplainOmitted(cause)})
 	}
 	return shown
 }
