@@ -36,7 +36,8 @@ func DecodeDeadLetter(queue *jsapi.StreamConfig, letter *jsapi.StoredMsg) *jsapi
 		Tenant: header(jsapi.HdrJobTenant), Key: header(jsapi.HdrJobKey), Priority: jsapi.DefaultJobPriority,
 		State: jsapi.JobDead, Consumer: header(jsapi.HdrDeadConsumer), Ended: letter.Time,
 		Reason: header(jsapi.HdrDeadReason), DeadSeq: letter.Sequence, TraceParent: header(jsapi.HdrTraceParent),
-		Data: letter.Data[:min(len(letter.Data), jsapi.MaxJobData)], Size: PayloadSize(letter),
+		Labels: jsapi.LabelsOf([]byte(header(jsapi.HdrJobLabels))),
+		Data:   letter.Data[:min(len(letter.Data), jsapi.MaxJobData)], Size: PayloadSize(letter),
 	}
 	job.Errors = []jsapi.JobError{{Time: letter.Time, Reason: job.Reason, Text: header(jsapi.HdrDeadDetail)}}
 	// The server wrote these five headers.

@@ -24,13 +24,13 @@ func SelectionOf(search *jsapi.JobSearchRequest) *jsapi.JobSelection {
 }
 
 // RemoveJobs purges or cancels any number of jobs as one removal, and returns the sums of the replies. The request must have
-// Removal. progress, which may be nil, is called after each page.
+// Removal, and its SecondPass is left to the caller. progress, which may be nil, is called after each page.
 func (c Client) RemoveJobs(
 	ctx context.Context, queue string, req jsapi.JobBulkRequest, progress func(removed uint64),
 ) (sum jsapi.JobBulkResponse, _ error) {
 	left, options := slices.Sorted(slices.Values(req.Seqs)), *req.Removal
-	options.Token, options.Total = rand.Text(), len(left)
-	req.Removal = &options
+	options.Token, options.Total = cmp.Or(options.Token, rand.Text()), len(left)
+	req.Removal, req.SecondPass = &options, nil
 	for options.More = true; options.More; {
 		first := max(len(left)-jsapi.MaxJobListScan, 0) // newest first, so that no job is released from behind its key
 		req.Seqs, left = left[first:], left[:first]
@@ -44,6 +44,7 @@ func (c Client) RemoveJobs(
 		sum.FailureJobs += reply.FailureJobs
 		sum.UnfinishedChildren += reply.UnfinishedChildren
 		sum.Unmatched = append(sum.Unmatched, reply.Unmatched...)
+		sum.Stopping = append(sum.Stopping, reply.Stopping...)
 		if progress != nil {
 			progress(sum.Changed)
 		}

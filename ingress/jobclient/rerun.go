@@ -20,8 +20,8 @@ type Rerun struct {
 // NewRerun returns the publish that repeats a job, or an error that says why its record does not allow that. job is a
 // reply of JOB.INFO.
 //
-// The new job has the subject, payload, tenant, key, priority, attempts, timeout and backoff of the old one, and is due at
-// once. It has no ID, because that still names the record; no batch or parent, because those have counted the outcome; and
+// The new job has the subject, payload, tenant, key, labels, priority, attempts, timeout and backoff of the old one, and is
+// due at once. It has no ID, because that still names the record; no batch or parent, because those have counted the outcome; and
 // no checkpoint. A dead job whose letter still exists should be redriven instead.
 func NewRerun(queue *jsapi.StreamConfig, job *jsapi.JobInfo) (*Rerun, error) {
 	switch {
@@ -47,6 +47,7 @@ func NewRerun(queue *jsapi.StreamConfig, job *jsapi.JobInfo) (*Rerun, error) {
 	// In lower case, a stored duration has the same meaning and is not ambiguous.
 	headers := map[string]string{
 		jsapi.HdrJobTimeout: strings.ToLower(job.Timeout), jsapi.HdrJobBackoff: strings.ToLower(job.Backoff),
+		jsapi.HdrJobLabels: string(job.Labels),
 	}
 	tenant, key := queue.JobQueue().FromSubject(job.Subject)
 	if tenant == "" {

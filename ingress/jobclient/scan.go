@@ -24,6 +24,10 @@ type Scan struct {
 	// Filter is a subject, which may have wildcards. From and To bound the sequences, inclusively. All are optional.
 	Filter   string
 	From, To uint64
+	// Labels needs the dead-letter or history stream of a queue that exists. The scan then reads only the jobs that have
+	// them, and that have Tenant if that is set too.
+	Labels jsapi.Labels
+	Tenant string
 	// NewestFirst reverses the order.
 	NewestFirst bool
 	// MaxReadAhead, if set, lowers the number of messages that are read together and held in memory.
@@ -68,6 +72,9 @@ type scanner struct {
 func (s *scanner) visitRange(ctx context.Context, from, end uint64) (more bool, err error) {
 	if from >= end {
 		return true, nil
+	}
+	if s.Labels != "" {
+		return s.visitLabelled(ctx, from, end)
 	}
 	first, err := s.client.GetNextMessage(ctx, s.Stream.Config.Name, s.Filter, from)
 	if err != nil || first == nil || first.Sequence >= end {

@@ -48,7 +48,7 @@ func (c Client) ChangeJobs(ctx context.Context, queue string, req jsapi.JobBulkR
 
 // listContaining is ListJobs for a client with a text.
 func (c Client) listContaining(ctx context.Context, queue string, req jsapi.JobListRequest) (jsapi.JobListResponse, error) {
-	search := jsapi.JobSearchRequest{JobListRequest: req, Text: c.text}
+	search := jsapi.JobSearchRequest{JobListRequest: ForReading(req), Text: c.text}
 	search.Data, search.Limit = false, cmp.Or(req.Limit, jsapi.DefaultJobListLimit)
 	found, err := c.SearchJobs(ctx, queue, search)
 	page := jsapi.JobListResponse{Next: found.Next}
@@ -76,11 +76,17 @@ func (s *scanner) visitMatches(ctx context.Context, first *jsapi.StoredMsg, end 
 	if err != nil {
 		return false, err
 	}
-	for _, seq := range slices.Backward(seqs) {
-		m, err := s.client.GetMessage(ctx, name, seq)
+	slices.Reverse(seqs)
+	more, err = s.visitSequences(ctx, seqs)
+	return more && (s.Passed == nil || s.Passed(first)), err
+}
+
+func (s *scanner) visitSequences(ctx context.Context, seqs []uint64) (more bool, _ error) {
+	for _, seq := range seqs {
+		m, err := s.client.GetMessage(ctx, s.Stream.Config.Name, seq)
 		if err != nil || (m != nil && jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), m.Subject) && !s.visit(m)) {
 			return false, err
 		}
 	}
-	return s.Passed == nil || s.Passed(first), nil
+	return true, nil
 }

@@ -53,14 +53,14 @@ func NewLabels(values map[string]string) (Labels, error) {
 	return Labels(text), err
 }
 
-// ParseLabels is NewLabels for a JSON object.
+// ParseLabels is NewLabels for a JSON object. Their errors have no values, because a queue shows its last rejection.
 func ParseLabels(text []byte) (Labels, error) {
 	var values map[string]string
 	switch err := json.Unmarshal(text, &values); {
 	case errors.Is(err, jsontext.ErrDuplicateName):
 		return "", errors.New("a label is repeated: give each name one value")
 	case err != nil || values == nil:
-		return "", fmt.Errorf(`%.64q is not a JSON object of strings: use a form such as {"order":"17"}`, text)
+		return "", errors.New(`it is not a JSON object of strings: use a form such as {"order":"17"}`)
 	}
 	return NewLabels(values)
 }

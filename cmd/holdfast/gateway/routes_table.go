@@ -30,6 +30,7 @@ var optionParameters = map[string]string{
 	"deliver_at":   "Holdfast-Deliver-At",
 	"priority":     "Holdfast-Priority",
 	"key":          "Holdfast-Key",
+	"labels":       "Holdfast-Labels",
 	"reuse_id":     "Holdfast-Reuse-Id",
 	"unique":       "Holdfast-Unique",
 	"replace":      "Holdfast-Replace",

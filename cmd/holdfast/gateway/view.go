@@ -29,6 +29,7 @@ type jobDetails struct {
 	ID        string        `json:"id,omitempty"`
 	Tenant    string        `json:"tenant,omitempty"`
 	Key       string        `json:"key,omitempty"`
+	Labels    jsapi.Labels  `json:"labels,omitempty"`
 	HeldBy    jsapi.JobHold `json:"held_by,omitempty"`
 	Attempts  uint64        `json:"attempts,omitempty"`
 	Progress  string        `json:"progress,omitempty"`
@@ -52,7 +53,8 @@ func (x *exchange) viewOf(job *jsapi.JobInfo) *jobView {
 	}
 	view.jobDetails = &jobDetails{
 		Reason: job.Reason, ID: job.ID, Tenant: job.Tenant, Key: job.Key, HeldBy: job.HeldBy, Attempts: job.Attempts,
-		Progress: job.Progress, Published: job.Published, Due: job.Due, Started: job.Started, Ended: job.Ended,
+		Labels: job.Labels, Progress: job.Progress, Published: job.Published, Due: job.Due,
+		Started: job.Started, Ended: job.Ended,
 	}
 	if !job.HeldUntil.IsZero() {
 		view.Due = job.HeldUntil

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -98,10 +99,10 @@ func (q *queue) readNumericIDs(ctx context.Context, example *jsapi.JobInfo, unin
 			return err
 		}
 		current := func(job *jsapi.JobInfo) bool { return !q.predates(job) && collect(job) }
-		if _, err := q.scanLetters(ctx, "", current); err != nil {
+		if _, err := q.scanLetters(ctx, jobclient.Scan{}, current); err != nil {
 			return err
 		}
-		_, err := q.scanHistory(ctx, "", collect)
+		_, err := q.scanHistory(ctx, jobclient.Scan{}, collect)
 		return err
 	}
 	err := q.IfPermitted(ctx, func(ctx context.Context) error {

@@ -33,13 +33,17 @@ type bulkResult struct {
 
 // check rejects the flags that would be ignored. conflicts is true if the command has a job, or an option for one.
 func (b *bulkFlags) check(lookup *lookupFlags, conflicts bool) error {
-	switch {
+	b.All = b.All || b.Labels != ""
+	switch err := b.Scope.Check(b.Labels, lookup.Tenant); {
+	case err != nil:
+		return err
 	case b.In != nil && b.Search == "":
 		return errors.New("--in needs --search")
 	case !b.All && !reflect.ValueOf(*b).IsZero():
 		return errors.New("--state, --filter, --key, --search, --dry-run and --force need --all")
 	case b.All && (conflicts || *lookup != lookupFlags{Tenant: lookup.Tenant}):
-		return errors.New("--all takes no job, and only --state, --filter, --tenant, --key, --search, --dry-run and --force")
+		return errors.New("--all takes no job, and only --state, --filter, --tenant, --key, --label, --search, " +
+			"--dry-run and --force")
 	}
 	return natsclient.CheckFilter(string(b.Filter))
 }
@@ -47,6 +51,7 @@ func (b *bulkFlags) check(lookup *lookupFlags, conflicts bool) error {
 func (b *bulkFlags) request(tenant natsclient.Value) jsapi.JobSearchRequest {
 	req := jsapi.JobSearchRequest{Text: string(b.Search)}
 	req.Filter, req.Tenant, req.Key = string(b.Filter), string(tenant), string(b.Key)
+	req.Labels, req.AllTenants = jsapi.Labels(b.Labels), b.Scope.AllTenants
 	if b.State != nil && *b.State == retrying {
 		req.View = jsapi.JobViewRetrying
 	} else if b.State != nil {
@@ -62,7 +67,7 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 	req.In = b.In
 	seqs, err := b.selectAll(ctx, q, search, &req)
 	if err != nil {
-		return err
+		return natsclient.ExplainTenantScope(err)
 	}
 	req.Seqs = seqs
 	result := &bulkResult{Matched: uint64(len(seqs))}
@@ -153,13 +158,13 @@ func (q *queue) changeSelected(ctx context.Context, req jsapi.JobBulkRequest, re
 }
 
 func (r *bulkResult) describe(w io.Writer, done string) {
-	if r.Matched == 0 && len(r.Alive) == 0 {
+	if r.Matched+r.Changed == 0 && len(r.Alive) == 0 {
 		natsclient.Line(w, "No jobs match.")
 		return
 	}
 	natsclient.Line(w, "%s %s.", done, natsclient.Count(r.Changed, "job"))
 	defer r.Describe(w, r.Changed)
-	if others := r.Matched - r.Changed - r.Skipped - r.FailureJobs; others > 0 && r.repeated {
+	if others := r.Matched - min(r.Matched, r.Changed+r.Skipped+r.FailureJobs); others > 0 && r.repeated {
 		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
 	} else if others > 0 {
 		natsclient.Line(w, "%d more had changed already.", others)

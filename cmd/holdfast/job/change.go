@@ -40,8 +40,11 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	if c.Bulk.All {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			options := c.Removal.Options(new(c.Bulk.request(c.Lookup.Tenant)))
-			req := jsapi.JobBulkRequest{Action: jsapi.BulkCancel, Children: c.children(), Removal: options}
+			search := new(c.Bulk.request(c.Lookup.Tenant))
+			req := jsapi.JobBulkRequest{
+				Action: jsapi.BulkCancel, Children: c.children(), Removal: c.Removal.Options(search),
+				SecondPass: natsclient.SecondPassOf(search),
+			}
 			return c.Bulk.changeAll(ctx, q, req, c.Lookup.Tenant)
 		})
 	}

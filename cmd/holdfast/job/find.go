@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -80,7 +81,7 @@ func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.J
 		return nil, fmt.Errorf("job %d has never existed in %s, whose last sequence is %d; if that is an ID, add --by-id",
 			req.Seq, q.name, last)
 	}
-	_, err = q.scanLetters(ctx, "", func(dead *jsapi.JobInfo) bool {
+	_, err = q.scanLetters(ctx, jobclient.Scan{}, func(dead *jsapi.JobInfo) bool {
 		if q.predates(dead) {
 			return false
 		}
@@ -154,10 +155,10 @@ func (q *queue) scanForID(ctx context.Context, id, tenant string) (found []jsapi
 	}
 	err = q.scanStored(ctx, req, collect)
 	if err == nil && len(found) == 0 {
-		_, err = q.scanLetters(ctx, "", collect)
+		_, err = q.scanLetters(ctx, jobclient.Scan{}, collect)
 	}
 	if err == nil && len(found) == 0 { // the newest record will do, since reading all of them is slow
-		_, err = q.scanHistory(ctx, "", func(job *jsapi.JobInfo) bool {
+		_, err = q.scanHistory(ctx, jobclient.Scan{}, func(job *jsapi.JobInfo) bool {
 			return collect(job) && (q.exact || len(found) == 0)
 		})
 	}

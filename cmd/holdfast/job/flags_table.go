@@ -12,7 +12,7 @@ type Command struct {
 	Add    addCmd    `cmd:"" help:"Enqueue a job, or one for each line of standard input."`
 	Info   infoCmd   `cmd:"" help:"Show a job: its state, why it waits, its worker, errors, progress and result, and a workflow's timeline. Or show a batch."`
 	Logs   logsCmd   `cmd:"" help:"Print a job's log and the values that it has emitted. The values of failed tries are left out."`
-	Ls     lsCmd     `cmd:"" aliases:"list" help:"List or count jobs by state, batch, tenant, key, ID, subject, arguments, error or time."`
+	Ls     lsCmd     `cmd:"" aliases:"list" help:"List or count jobs by state, batch, tenant, label, key, ID, subject, arguments, error or time."`
 	Wait   waitCmd   `cmd:"" help:"Wait until a job or a batch ends. Exits with 0 if it is done, 5 if dead, 6 if cancelled, 7 after --timeout, 8 if the outcome is unknown."`
 	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch without asking, or with --all every job that matches. The worker of a running job is told to stop."`
 	Run    runCmd    `cmd:"" aliases:"retry" help:"Run waiting jobs now or at another time, or with --all every job that matches. Keys and limits still apply."`
@@ -39,14 +39,16 @@ type lookupFlags struct {
 
 // bulkFlags select the jobs of run --all and cancel --all, together with --tenant.
 type bulkFlags struct {
-	All    bool              `help:"Count the stored jobs that match these flags and --tenant, ask, and then change them all. Schedules are left out."`
-	State  *string           `once:"" enum:"retrying,delayed,waiting,blocked,ready,running" placeholder:"STATE" help:"Only this state: retrying, delayed, waiting, blocked, ready or running."`
-	Filter natsclient.Value  `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
-	Key    natsclient.Value  `once:"" placeholder:"KEY" help:"Only this key."`
-	Search natsclient.Value  `once:"" placeholder:"TEXT" help:"Only if the arguments or an error contain this text, in any case."`
-	In     []jsapi.TextPlace `enum:"current_error,earlier_error,arguments" placeholder:"PLACE" help:"Where the text of --search must be: current_error, earlier_error or arguments. It is needed unless all jobs have the text in their current error, or all in their arguments."`
-	DryRun bool              `help:"Only count the jobs."`
-	Force  bool              `short:"f" help:"Do not ask for confirmation."`
+	All    bool                   `help:"Count the stored jobs that match these flags and --tenant, ask, and then change them all. Schedules are left out."`
+	State  *string                `once:"" enum:"retrying,delayed,waiting,blocked,ready,running" placeholder:"STATE" help:"Only this state: retrying, delayed, waiting, blocked, ready or running."`
+	Filter natsclient.Value       `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
+	Key    natsclient.Value       `once:"" placeholder:"KEY" help:"Only this key."`
+	Labels natsclient.Labels      `name:"label" placeholder:"NAME=VALUE" help:"Only jobs with this label. May be repeated, and implies --all. A cancel without --state or --search also waits for the running jobs, and then cancels those that have arrived meanwhile."`
+	Scope  natsclient.TenantScope `embed:""`
+	Search natsclient.Value       `once:"" placeholder:"TEXT" help:"Only if the arguments or an error contain this text, in any case."`
+	In     []jsapi.TextPlace      `enum:"current_error,earlier_error,arguments" placeholder:"PLACE" help:"Where the text of --search must be: current_error, earlier_error or arguments. It is needed unless all jobs have the text in their current error, or all in their arguments."`
+	DryRun bool                   `help:"Only count the jobs."`
+	Force  bool                   `short:"f" help:"Do not ask for confirmation."`
 }
 
 // names are jobs on the command line. Unlike a []string, the parser does not split them, since an ID may contain anything.

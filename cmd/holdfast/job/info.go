@@ -95,6 +95,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Message ID", job.MsgID)
 	row("Tenant", job.Tenant)
 	row("Key", job.Key)
+	row("Labels", natsclient.DescribeLabels(job.Labels))
 	row("Batches", strings.Join(job.Batches, ", "))
 	if job.Position != nil {
 		row("Position", strconv.FormatUint(*job.Position, 10))

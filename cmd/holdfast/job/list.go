@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -140,7 +142,8 @@ func (c *lsCmd) wantsJob(job *jsapi.JobInfo) bool {
 
 // search visits the selected jobs among the stored ones, the dead letters and the records, each with a new visitor.
 func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor) error {
-	now, filter := q.now(), string(c.Filter)
+	now := q.now()
+	scan := jobclient.Scan{Filter: string(c.Filter), Labels: jsapi.Labels(c.Match.Labels), Tenant: string(c.Match.Tenant)}
 	if c.Batch+c.After != "" {
 		return c.searchBatch(ctx, q, now, newVisitor())
 	}
@@ -162,7 +165,7 @@ func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor)
 	outcomes := slices.DeleteFunc([]jsapi.JobState{jsapi.JobDone, jsapi.JobCancelled},
 		func(state jsapi.JobState) bool { return !c.wants(state) })
 	if c.wants(jsapi.JobDead) {
-		exists, err := q.scanLetters(ctx, filter, selecting(c.wantsJob))
+		exists, err := q.scanLetters(ctx, scan, selecting(c.wantsJob))
 		if err != nil {
 			return err
 		}
@@ -177,7 +180,8 @@ func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor)
 	if len(outcomes) == 1 {
 		prefix = string(outcomes[0])
 	}
-	exists, err := q.scanHistory(ctx, prefix+"."+cmp.Or(filter, ">"),
+	scan.Filter = prefix + "." + cmp.Or(scan.Filter, ">")
+	exists, err := q.scanHistory(ctx, scan,
 		selecting(func(job *jsapi.JobInfo) bool { return slices.Contains(outcomes, job.State) }))
 	if err == nil && !exists {
 		natsclient.Line(q.Stderr, "Jobs that have ended cannot be listed without a record. %s", q.noHistory())
@@ -189,7 +193,7 @@ func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor)
 func (c *lsCmd) storedRequest() (req jsapi.JobListRequest, needed bool) {
 	req = jsapi.JobListRequest{
 		Filter: string(c.Filter), Tenant: string(c.Match.Tenant), Key: string(c.Match.Key), ID: string(c.Match.ID),
-		From: c.From,
+		Labels: jsapi.Labels(c.Match.Labels), From: c.From,
 	}
 	states := slices.DeleteFunc(slices.Clone(c.State), func(s string) bool {
 		return s == string(jsapi.JobDone) || s == string(jsapi.JobCancelled)
@@ -226,14 +230,21 @@ func sortByDelivery(jobs []*jsapi.JobInfo) {
 func (l *listing) describe(w io.Writer, q *queue) {
 	const cellLength = 40
 	cell := func(s string) string { return shell.Dash(natsclient.Clip(s, cellLength)) }
+	hasLabels := slices.ContainsFunc(l.Jobs, func(job *jsapi.JobInfo) bool { return job.Labels != "" })
+	row := func(labels string, cells ...any) {
+		if hasLabels {
+			cells = slices.Insert(cells, len(cells)-1, any(labels))
+		}
+		natsclient.Line(w, strings.Repeat("%v\t", len(cells)-1)+"%v", cells...)
+	}
 	if len(l.Jobs) == 0 {
 		natsclient.Line(w, "No jobs found.")
 	} else {
-		natsclient.Line(w, "SEQ\tSTATE\tSUBJECT\tID\tTENANT\tKEY\tPRIORITY\tATTEMPTS\tDETAILS")
+		row("LABELS", "SEQ", "STATE", "SUBJECT", "ID", "TENANT", "KEY", "PRIORITY", "ATTEMPTS", "DETAILS")
 	}
 	now := q.now()
 	for _, job := range l.Jobs {
-		natsclient.Line(w, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s", job.Seq, string(job.State), cell(job.Subject),
+		row(cell(natsclient.DescribeLabels(job.Labels)), job.Seq, string(job.State), cell(job.Subject),
 			cell(cmp.Or(job.ID, job.MsgID)), cell(job.Tenant), cell(job.Key), job.Priority,
 			attempts(job), summarize(job, now))
 	}

@@ -106,26 +106,27 @@ func (q *queue) scanStored(ctx context.Context, req jsapi.JobListRequest, visit 
 	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded(q.info, "the first %d stored jobs", visit))
 }
 
-// scanLetters visits the dead letters, newest first. It reports whether the queue has a dead-letter stream.
-func (q *queue) scanLetters(ctx context.Context, filter string, visit visitor) (exists bool, err error) {
+// scanLetters visits the dead letters of a scan, newest first. It reports whether the queue has a dead-letter stream.
+func (q *queue) scanLetters(ctx context.Context, scan jobclient.Scan, visit visitor) (exists bool, err error) {
 	letters, err := q.Companion(ctx, &q.info.Config, jobclient.DeadLetters)
 	if letters == nil {
 		return false, err
 	}
 	visit = q.bounded(letters, "the newest %d dead letters", visit)
-	return true, q.Jobs.Previews().ScanStream(ctx, jobclient.Scan{Stream: letters, Filter: filter, NewestFirst: true},
+	scan.Stream, scan.NewestFirst = letters, true
+	return true, q.Jobs.Previews().ScanStream(ctx, scan,
 		func(m *jsapi.StoredMsg) bool { return visit(jobclient.DecodeDeadLetter(&q.info.Config, m)) })
 }
 
-// scanHistory visits the records on a subject of the history, newest first. It reports whether the queue has a history.
-func (q *queue) scanHistory(ctx context.Context, filter string, visit visitor) (exists bool, err error) {
+// scanHistory visits the records of a scan, newest first. It reports whether the queue has a history.
+func (q *queue) scanHistory(ctx context.Context, scan jobclient.Scan, visit visitor) (exists bool, err error) {
 	history, err := q.Companion(ctx, &q.info.Config, jobclient.History)
 	if history == nil {
 		return false, err
 	}
 	visit = q.bounded(history, "the newest %d records", visit)
 	var invalid error
-	scan := jobclient.Scan{Stream: history, Filter: filter, NewestFirst: true}
+	scan.Stream, scan.NewestFirst = history, true
 	reader := q.Jobs
 	if q.previews {
 		reader = reader.RecordPreviews()

@@ -38,6 +38,7 @@ type ServiceFlags struct {
 // Match are the flags that select jobs or dead letters.
 type Match struct {
 	Tenant Value  `once:"" placeholder:"NAME" help:"Only this tenant."`
+	Labels Labels `name:"label" placeholder:"NAME=VALUE" help:"Only jobs with this label. May be repeated."`
 	Key    Value  `once:"" placeholder:"KEY" help:"Only this key."`
 	ID     Value  `name:"id" once:"" placeholder:"ID" help:"Only this Holdfast-Id or Nats-Msg-Id."`
 	Reason Value  `once:"" placeholder:"REASON" help:"Only if the job ended, or its last attempt failed, for this reason, such as nak or timeout."`

@@ -68,6 +68,7 @@ func (m *Match) Selects(job *jsapi.JobInfo, now time.Time) bool {
 	is := func(want Value, values ...string) bool { return want == "" || slices.Contains(values, string(want)) }
 	last, at := LastError(job), cmp.Or(job.Ended, job.Published)
 	return is(m.Tenant, job.Tenant) && is(m.Key, job.Key) && is(m.ID, job.ID, job.MsgID) &&
+		job.Labels.Match(jsapi.Labels(m.Labels)) &&
 		is(m.Reason, cmp.Or(job.Reason, last.Reason)) &&
 		strings.Contains(strings.ToLower(last.Text), strings.ToLower(string(m.Error))) &&
 		!m.TooOld(at, now) && (!m.Until.set || at.Before(m.Until.absoluteTime(now)))

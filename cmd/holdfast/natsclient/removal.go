@@ -2,6 +2,7 @@ package natsclient
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"slices"
@@ -48,6 +49,9 @@ func (c *Client) DescribeRemoval(ctx context.Context, queue string, req *jsapi.J
 	}
 	if req.Children {
 		text = " with any descendants"
+	}
+	if req.SecondPass != nil {
+		text += ", and further jobs that get the labels meanwhile"
 	}
 	if e.failureJobs > 0 && !req.Removal.Everything {
 		text += ", except for " + Count(e.failureJobs, "failure job")
@@ -120,17 +124,25 @@ type Removed struct {
 	Permanent string `json:"permanent,omitempty"`
 	// FailureJobs counts the selected failure jobs that stay in the queue.
 	FailureJobs uint64 `json:"failure_jobs,omitempty"`
+	// Running are the jobs of a cancel by label whose workers have not stopped.
+	Running []uint64 `json:"running,omitempty"`
 
 	undo string
 	keep time.Duration
 }
 
-// RemoveJobs is jobclient.Client.RemoveJobs with a report of the progress. An error says how to continue or to go back.
+// RemoveJobs is jobclient.Client.RemoveJobs with any second pass and a report of the progress. An error says how to
+// continue or to go back.
 func (c *Client) RemoveJobs(
 	ctx context.Context, queue string, req *jsapi.JobBulkRequest,
 ) (jsapi.JobBulkResponse, Removed, error) {
+	req.Removal.Token = rand.Text()
 	reply, err := c.Jobs.RemoveJobs(ctx, queue, *req, c.Progress("Removed %d of "+strconv.Itoa(len(req.Seqs))+" so far."))
 	result := Removed{FailureJobs: reply.FailureJobs}
+	if err == nil && req.SecondPass != nil {
+		err = c.takeSecondPass(ctx, queue, *req, &reply)
+		result.Running = reply.Stopping
+	}
 	if r := reply.Removal; r != nil && r.Permanent != "" {
 		result.Permanent = r.Permanent
 	} else if r != nil && r.Kept > 0 {
@@ -149,6 +161,10 @@ func (c *Client) RemoveJobs(
 func (r *Removed) Describe(w io.Writer, removed uint64) {
 	if r.FailureJobs > 0 {
 		Line(w, "Left %s in the queue. To remove those too, add --everything.", Count(r.FailureJobs, "failure job"))
+	}
+	if len(r.Running) > 0 {
+		Line(w, "The workers of %s have not stopped yet, and may still enqueue jobs. Repeat the command for those.",
+			Count(uint64(len(r.Running)), "job"))
 	}
 	switch {
 	case r.undo != "":

@@ -103,7 +103,8 @@ func isAmbiguous(h nats.Header) bool {
 	return false
 }
 
-// parseHeaders reads a JSON object whose values are strings, numbers, booleans or arrays of them.
+// parseHeaders reads a JSON object whose values are strings, numbers, booleans or arrays of them. The labels may be an
+// object.
 func parseHeaders(text []byte) (nats.Header, error) {
 	var fields map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(text))
@@ -116,14 +117,20 @@ func parseHeaders(text []byte) (nats.Header, error) {
 		if field == "" || strings.ContainsFunc(field, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) {
 			return nil, invalidRow("%.100q is not the name of a header", field)
 		}
+		if labels, isObject := value.(map[string]any); isObject && strings.EqualFold(field, jsapi.HdrJobLabels) {
+			text, err := labelsText(labels)
+			if err != nil {
+				return nil, err
+			}
+			h.Add(jsapi.HdrJobLabels, text)
+			continue
+		}
 		values, isArray := value.([]any)
 		if !isArray {
 			values = []any{value}
 		}
 		for _, v := range values {
-			switch v.(type) {
-			case string, json.Number, bool:
-			default:
+			if !isScalar(v) {
 				return nil, invalidRow("the header %.100q is null or nested; give a string, or leave it out", field)
 			}
 			if text := fmt.Sprint(v); !strings.ContainsAny(text, "\r\n\x00") {
@@ -134,6 +141,30 @@ func parseHeaders(text []byte) (nats.Header, error) {
 		}
 	}
 	return h, nil
+}
+
+func isScalar(value any) bool {
+	switch value.(type) {
+	case string, json.Number, bool:
+		return true
+	}
+	return false
+}
+
+// labelsText returns the header for an object of labels. Like a header, a label may be a number or a boolean.
+func labelsText(labels map[string]any) (string, error) {
+	texts := make(map[string]string, len(labels))
+	for label, value := range labels {
+		if !isScalar(value) {
+			return "", invalidRow("the label %.100q is null or nested; give a string, or leave it out", label)
+		}
+		texts[label] = fmt.Sprint(value)
+	}
+	valid, err := jsapi.NewLabels(texts)
+	if err != nil {
+		return "", invalidRow("invalid %s: %v", jsapi.HdrJobLabels, err)
+	}
+	return cmp.Or(string(valid), "{}"), nil
 }
 
 // headerValue returns the value of a header whose name may have any case.

@@ -50,6 +50,9 @@ func (s letterSearch) run(ctx context.Context, c *client, visit func(m *jsapi.St
 	if !s.whole {
 		reader = reader.Previews()
 	}
+	if s.queue != nil {
+		s.Labels, s.Tenant = jsapi.Labels(s.match.Labels), string(s.match.Tenant)
+	}
 	err := reader.ScanStream(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
 		if s.NewestFirst && s.match.TooOld(m.Time, now) {
 			return false

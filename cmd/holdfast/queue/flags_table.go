@@ -190,6 +190,7 @@ type redriveCmd struct {
 	Force   bool                    `help:"Also move jobs that a parent, a failure task or a later job with the ID has handled."`
 	Redrive natsclient.RedriveFlags `embed:""`
 	Match   natsclient.Match        `embed:""`
+	Scope   natsclient.TenantScope  `embed:""`
 	Client  natsclient.ClientFlags  `embed:""`
 }
 

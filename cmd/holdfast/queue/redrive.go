@@ -73,19 +73,27 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 		switch {
 		case len(r.Seq) > 0:
 			result, err = r.sendSequences(ctx, c, letters)
-		case r.Match != natsclient.Match{} || r.Group != "" || len(r.Forget) > 0:
+		case r.Match != r.serverMatch() || r.Group != "" || len(r.Forget) > 0:
 			result, err = r.sendMatching(ctx, c, queue, letters)
 		default:
 			result, err = r.send(ctx, c, letters, 0)
 		}
 		if err != nil && result.Redriven+result.Skipped+result.Resumed == 0 {
-			return err
+			return natsclient.ExplainTenantScope(err)
 		}
 		for _, warning := range result.Warnings {
 			line(c.Stderr, "Warning: %s.", warning.Text)
 		}
 		return errors.Join(err, result.stepErr, c.Print(result, func(w io.Writer) { result.describe(w, r.Name) }))
 	})
+}
+
+// serverMatch returns the conditions that go into each request.
+func (r *redriveCmd) serverMatch() natsclient.Match {
+	if r.Match.Labels == "" {
+		return natsclient.Match{}
+	}
+	return natsclient.Match{Labels: r.Match.Labels, Tenant: r.Match.Tenant}
 }
 
 func (r *redriven) describe(w io.Writer, queue string) {
@@ -203,17 +211,21 @@ func (r *redriveCmd) sendSequences(ctx context.Context, c *client, letters *jsap
 // sendMatching redrives the letters that meet conditions which the server cannot check.
 func (r *redriveCmd) sendMatching(ctx context.Context, c *client, queue, letters *jsapi.StreamInfo) (redriven, error) {
 	var seqs []uint64
+	var hasTenant bool
 	search := letterSearch{
 		Scan:  jobclient.Scan{Stream: letters, Filter: r.Filter, NewestFirst: true},
 		queue: &queue.Config, match: &r.Match, group: r.Group,
 	}
 	if err := search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
 		if job != nil {
-			seqs = append(seqs, m.Sequence)
+			seqs, hasTenant = append(seqs, m.Sequence), hasTenant || job.Tenant != ""
 		}
 		return true
 	}); err != nil {
 		return redriven{}, err
+	}
+	if hasTenant && r.Match.Labels != "" && r.Match.Tenant == "" && !r.Scope.AllTenants {
+		return redriven{}, natsclient.ErrTenantScope
 	}
 	slices.Reverse(seqs)
 	sum, _, err := r.sendEach(ctx, c, letters, seqs) // a letter that has vanished since was handled by somebody else
@@ -303,6 +315,8 @@ func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamI
 	req.Forget = r.stepNames()
 	req.Filter, req.Seq, req.Limit = r.Filter, seq, uint64(orZero(r.Limit))
 	req.Restart, req.Force = r.Restart, r.Force
+	match := r.serverMatch()
+	req.Labels, req.Tenant, req.AllTenants = jsapi.Labels(match.Labels), string(match.Tenant), r.Scope.AllTenants
 	return r.await(ctx, c, letters, &req)
 }
 

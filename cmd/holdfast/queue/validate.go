@@ -86,13 +86,14 @@ func (d *deadCmd) Validate() error {
 
 // Validate rejects a zero, which the server would read as "all".
 func (r *redriveCmd) Validate() error {
-	return cmp.Or(natsclient.CheckFilter(r.Filter), positive("--limit", r.Limit), checkSeqAlone(r.Seq, &r.Match, r.Group))
+	return cmp.Or(natsclient.CheckFilter(r.Filter), positive("--limit", r.Limit), checkSeqAlone(r.Seq, &r.Match, r.Group),
+		r.Scope.Check(r.Match.Labels, r.Match.Tenant))
 }
 
 func checkSeqAlone(seqs sequences, match *natsclient.Match, group groupID) error {
 	if len(seqs) > 0 && (*match != natsclient.Match{} || group != "") {
 		return errors.New(
-			"--seq cannot be combined with --tenant, --key, --id, --reason, --error, --group, --since or --until")
+			"--seq cannot be combined with --tenant, --label, --key, --id, --reason, --error, --group, --since or --until")
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (a *argv) Decode(ctx *kong.DecodeContext) error {
 func (*Command) Help() string {
 	return `The program reads the payload from standard input. Standard output is the job's result, and the end of standard error is its error. Exit code 0 finishes the job, 65 makes it a dead letter, and any other retries it.
 
-The variables JOB_SEQ, JOB_ID, JOB_SUBJECT, JOB_TENANT, JOB_KEY, JOB_ATTEMPT, JOB_SCHEDULED_AT, JOB_PROGRESS, JOB_CHECKPOINT and TRACEPARENT describe the job. JOB_ID is its own ID or else its default ID, which stays the same through retries and redrives. On descriptor 3, the line "progress TEXT" reports progress, "snooze DURATION" has the job run again later, and "wait BATCH" has it run again when that batch has ended.
+The variables JOB_SEQ, JOB_ID, JOB_SUBJECT, JOB_TENANT, JOB_KEY, JOB_LABELS, JOB_ATTEMPT, JOB_SCHEDULED_AT, JOB_PROGRESS, JOB_CHECKPOINT and TRACEPARENT describe the job. JOB_LABELS is a JSON object, or empty. JOB_ID is its own ID or else its default ID, which stays the same through retries and redrives. On descriptor 3, the line "progress TEXT" reports progress, "snooze DURATION" has the job run again later, and "wait BATCH" has it run again when that batch has ended.
 
 "checkpoint TEXT" saves up to 64 KiB for later runs, also after a redrive, and "await SIGNAL [TIMEOUT]" has the job run again when it has that signal. A checkpoint after snooze, wait or await is saved together with it. Two lines are answered on descriptor 4: "sync" with "saved" once the checkpoints are stored, and "signal NAME" with "value TEXT" or "none". Either may get "failed".
 

@@ -192,7 +192,7 @@ func environment(job *worker.Job) []string {
 		"JOB_ATTEMPT=" + strconv.Itoa(job.Attempt), "JOB_PROGRESS=" + job.Progress(),
 		"JOB_CHECKPOINT=" + string(job.Checkpoint()),
 		"JOB_TENANT=" + job.Tenant, "JOB_KEY=" + job.Key, "TRACEPARENT=" + job.Trace[jsapi.HdrTraceParent],
-		"JOB_SCHEDULED_AT=" + header(job, jsapi.HdrJobScheduledAt),
+		"JOB_SCHEDULED_AT=" + header(job, jsapi.HdrJobScheduledAt), "JOB_LABELS=" + header(job, jsapi.HdrJobLabels),
 	} {
 		env = append(env, strings.ReplaceAll(variable, "\x00", "\uFFFD"))
 	}

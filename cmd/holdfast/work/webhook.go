@@ -242,6 +242,7 @@ func (h *webhook) headers(job *worker.Job) http.Header {
 	set(jsapi.HdrJobID, job.ID)
 	set(jsapi.HdrJobTenant, job.Tenant)
 	set(jsapi.HdrJobKey, job.Key)
+	set(jsapi.HdrJobLabels, header(job, jsapi.HdrJobLabels))
 	set("Holdfast-Scheduled-At", header(job, jsapi.HdrJobScheduledAt))
 	set(jsapi.HdrJobProgress, job.Progress())
 	for name, value := range job.Trace {

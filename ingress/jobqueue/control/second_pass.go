@@ -88,6 +88,9 @@ func (o *secondPassOp) findJobs(s *plan.Stream, now int64) (more bool) {
 			return
 		}
 		read += len(m.Header) + len(m.Payload)
+		if o.queue.env.Removals.Spares(m, new(jsapi.RemovalOptions)) { // the first pass may have started this failure job
+			return
+		}
 		var job jsapi.JobInfo
 		o.queue.env.History.Describe(&job, m)
 		if o.search.selectsAttributes(&job) {

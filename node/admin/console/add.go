@@ -151,7 +151,8 @@ func newMessage(subject string, payload []byte, headers map[string]string) (*por
 	block := jsapi.BeginHeader(nil, nil)
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		value := headers[name]
-		if len(value) > fieldBytes || strings.ContainsFunc(value, unicode.IsControl) {
+		isTooLong := len(value) > fieldBytes && name != jsapi.HdrJobLabels // those come from a record
+		if isTooLong || strings.ContainsFunc(value, unicode.IsControl) {
 			return nil, fail(http.StatusBadRequest, "%s %.64q is too long or has a control character", name, value)
 		}
 		if value != "" {

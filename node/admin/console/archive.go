@@ -66,6 +66,7 @@ func (r *archive) scanMessages(
 	scan := jobclient.Scan{
 		Stream: &jsapi.StreamInfo{Config: *r.stream.Config, State: r.stream.State}, Filter: filter,
 		From: r.letterSeq, To: cmp.Or(r.letterSeq, r.from), NewestFirst: true, MaxReadAhead: maxReadAhead,
+		Labels: r.labels, Tenant: r.tenant,
 	}
 	scan.Passed = func(m *jsapi.StoredMsg) bool {
 		if m.Time.UnixNano() < r.oldest {
@@ -168,6 +169,7 @@ func (r *archive) describeLetter(m *jsapi.StoredMsg) *preview {
 	p := newPreview(m)
 	p.Dead = cmp.Or(p.Dead, &death{})
 	p.Dead.ID, p.Dead.Key, p.Dead.Tenant = clip(cmp.Or(info.ID, info.MsgID)), clip(info.Key), clip(info.Tenant)
+	p.Dead.Labels = info.Labels
 	return &p
 }
 

@@ -10,8 +10,8 @@ import (
 
 type hiddenKey struct{}
 
-// WithHiddenPayloads returns the context of a request that must not learn the payloads, headers, results, errors, progress,
-// output or saved state of any message.
+// WithHiddenPayloads returns the context of a request that must not learn the payloads, headers, labels, results, errors,
+// progress, output or saved state of any message.
 func WithHiddenPayloads(ctx context.Context) context.Context {
 	return context.WithValue(ctx, hiddenKey{}, true)
 }
@@ -24,9 +24,9 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 	if !hidesPayloads(r.Context()) {
 		return next(r)
 	}
-	denied := fail(http.StatusForbidden, "--admin-hide-payloads keeps this token from reading or searching payloads and "+
-		"errors; use the admin token, or start the nodes with --admin-hide-payloads=false")
-	if q := r.URL.Query(); q.Get("text") != "" || q.Get("error") != "" { // the matches would reveal them
+	denied := fail(http.StatusForbidden, "--admin-hide-payloads keeps this token from reading or searching payloads, "+
+		"labels and errors; use the admin token, or start the nodes with --admin-hide-payloads=false")
+	if q := r.URL.Query(); q.Get("text")+q.Get("error")+q.Get("label") != "" { // the matches would reveal them
 		return nil, denied
 	}
 	body, err := next(r)
@@ -76,13 +76,14 @@ func (p *preview) hideContents() {
 	needed := []string{jsapi.HdrDeadPublished, jsapi.HdrDeadPrefix + "Journal", jsapi.HdrDeadPrefix + "Failure"}
 	p.Headers = slices.DeleteFunc(p.Headers, func(h [2]string) bool { return !slices.Contains(needed, h[0]) })
 	if p.Dead != nil {
-		p.Dead.Detail = ""
+		p.Dead.Detail, p.Dead.Labels = "", ""
 	}
 	j := p.Job
 	if j == nil {
 		return
 	}
 	j.Result, j.Progress, j.UnreadMessages, j.ErrorFields, j.PutOff = nil, "", nil, "", ""
+	j.Labels = ""
 	hideQuestions(j.Asks)
 	for i := range j.Errors {
 		j.Errors[i].Text = ""

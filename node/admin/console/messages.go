@@ -85,10 +85,11 @@ type death struct {
 	Deliveries string `json:"deliveries"`
 	// Workflow is set if the job has a journal.
 	Workflow bool `json:"workflow,omitempty"`
-	// ID, Key and Tenant are set only in the list of a queue's dead letters.
-	ID     string `json:"id,omitempty"`
-	Key    string `json:"key,omitempty"`
-	Tenant string `json:"tenant,omitempty"`
+	// ID, Key, Tenant and Labels are set only in the list of a queue's dead letters.
+	ID     string       `json:"id,omitempty"`
+	Key    string       `json:"key,omitempty"`
+	Tenant string       `json:"tenant,omitempty"`
+	Labels jsapi.Labels `json:"labels,omitempty"`
 }
 
 func (a *api) listMessages(ctx context.Context, q url.Values) (any, error) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
@@ -26,6 +27,7 @@ type search struct {
 	state     jsapi.JobState
 	// job is a sequence, a Holdfast-Id or a Nats-Msg-Id.
 	job, key, tenant, filter string
+	labels                   jsapi.Labels
 	// batch selects the members of a batch, and after its waiters, whether they are stored or have ended.
 	batch, after string
 	// group is the ID of a group of dead letters. errorText, in lower case, is a part of their error.
@@ -45,6 +47,7 @@ func searchOf(q url.Values) (*search, error) {
 	letter, letterErr := parseNumber(q, "letter")
 	within, withinErr := parseNumber(q, "within")
 	filter, filterErr := filterOf(q)
+	labels, labelsErr := labelsOf(q)
 	if q.Get("job") != "" && q.Get("text") != "" {
 		return nil, fail(http.StatusBadRequest, "search either by sequence or ID, or by text; clear one of the two")
 	}
@@ -53,8 +56,19 @@ func searchOf(q url.Values) (*search, error) {
 		tenant: q.Get("tenant"), filter: filter, group: q.Get("group"), text: q.Get("text"),
 		errorText: strings.ToLower(q.Get("error")), within: time.Duration(min(within, math.MaxUint32)) * time.Second,
 		batch: q.Get("batch"), after: q.Get("after"), letterSeq: letter, deadline: time.Now().Add(searchTime),
-		skipSchedules: q.Get("skip_schedules") != "",
-	}, cmp.Or(targetErr, fromErr, letterErr, withinErr, filterErr)
+		skipSchedules: q.Get("skip_schedules") != "", labels: labels,
+	}, cmp.Or(targetErr, fromErr, letterErr, withinErr, filterErr, labelsErr)
+}
+
+func labelsOf(q url.Values) (jsapi.Labels, error) {
+	if q.Get("label") == "" {
+		return "", nil
+	}
+	labels, err := jobclient.ParseLabel(q.Get("label"))
+	if err != nil {
+		return "", fail(http.StatusBadRequest, "%v", err)
+	}
+	return labels, nil
 }
 
 func filterOf(q url.Values) (string, error) {
@@ -65,14 +79,16 @@ func filterOf(q url.Values) (string, error) {
 	return filter, nil
 }
 
-// conditions returns the request for the stored jobs, without the text.
+// conditions returns the request for the stored jobs, without the text. A label without a tenant selects the jobs of all
+// tenants, which the page points out before it changes them.
 func (s *search) conditions() jsapi.JobListRequest {
 	request := jsapi.JobListRequest{ID: s.job, Key: s.key, Tenant: s.tenant, From: s.from, Batch: s.batch, After: s.after}
 	request.State, request.View = stateOrView(s.state)
+	request.Labels = s.labels
 	if s.filter != ">" {
 		request.Filter = s.filter
 	}
-	return request
+	return jobclient.ForReading(request)
 }
 
 // stateOrView translates the states "retrying" and "failing", which the server has as views.
@@ -87,7 +103,7 @@ func (s *search) expired() bool { return time.Now().After(s.deadline) }
 
 func (s *search) matches(j *jsapi.JobInfo) bool {
 	return (s.job == "" || s.job == j.ID || s.job == j.MsgID || s.job == strconv.FormatUint(j.Seq, 10)) &&
-		(s.key == "" || s.key == j.Key) && (s.tenant == "" || s.tenant == j.Tenant) &&
+		(s.key == "" || s.key == j.Key) && (s.tenant == "" || s.tenant == j.Tenant) && j.Labels.Match(s.labels) &&
 		(s.state == "" || s.state == j.State) && jsapi.SubjectMatches(s.filter, j.Subject)
 }
 

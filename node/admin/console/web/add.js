@@ -76,7 +76,7 @@ export function runAgain({ account, stream }, seqs) {
   return confirm({
     title: `Run ${seqs.length === 1 ? `job ${seqs[0]}` : plural(seqs.length, "job")} again?`,
     body: [
-      h("p", {}, seqs.length === 1 ? "A new job gets its" : "New jobs get their", " task, payload, tenant, key and priority, ",
+      h("p", {}, seqs.length === 1 ? "A new job gets its" : "New jobs get their", " task, payload, tenant, key, labels and priority, ",
         "but not the ID, batches, saved steps or custom headers."),
     ],
     verb: "Run again",

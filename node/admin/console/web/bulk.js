@@ -18,7 +18,7 @@ import { jobsAndSchedules, removalOptions, undoHint } from "./removals.js";
 /** The most jobs in one request. */
 const chunk = 1000;
 
-const conditions = { text: "the text", filter: "the subject", tenant: "the tenant", key: "the key" };
+const conditions = { text: "the text", filter: "the subject", tenant: "the tenant", key: "the key", label: "the label" };
 
 const undoLimit = "Unless it is permanent, you can undo this for the jobs whose failure tasks have not started.";
 
@@ -203,7 +203,7 @@ export async function changeAll(action, queue, query) {
   const choices = h("fieldset", { "aria-label": "Jobs and options" }, field.element, cancels && scope.everything, cancels && scope.permanent);
   /** @type {string[]} */
   let schedules = [];
-  const selection = query.state || query.text || query.key ? undefined : { filter: query.filter, tenant: query.tenant };
+  const selection = query.state || query.text || query.key || query.label ? undefined : { filter: query.filter, tenant: query.tenant };
   const request = () => ({
     ...queue, action, state: query.state, text: query.text, in: field.chosen(), children: options?.children(), removal: { ...scope.chosen(), selection },
   });
@@ -225,7 +225,7 @@ export async function changeAll(action, queue, query) {
     title: `${verb} all matching ${noun}s?`,
     body: [
       h("p", {}, "In ", strong(queue.stream), ...Object.entries(conditions).flatMap(([key, label]) =>
-        query[key] ? [`, with ${label} `, strong(query[key])] : []), "."),
+        query[key] ? [`, with ${label} `, strong(query[key])] : []), query.label && !query.tenant && ", ", query.label && !query.tenant && strong("in all tenants"), "."),
       choices,
       h("p", {}, cancels ? `They end as cancelled${query.state ? "" : ", even if they are running"}, and their IDs stay taken. ${undoLimit}`
         : "They are due at once. Keys, pauses and limits still apply.",

@@ -214,6 +214,16 @@ export function related(queue, field, { key, tenant }) {
 }
 
 /**
+ * The labels of a job, each as a link to the other jobs of its tenant that have it.
+ * @param {Target} queue
+ * @param {{ labels?: Record<string, string>, tenant?: string }} job
+ */
+export const labelLinks = (queue, { labels, tenant }) => labels && h("span", {}, ...Object.entries(labels).flatMap(([key, value], i) => {
+  const label = `${key}=${value}`;
+  return [i > 0 && ", ", h("a", { href: address("queue", queue, { ...(tenant && { tenant }), label }) }, name(label))];
+}));
+
+/**
  * A notice of rejected publishes.
  * @param {number} n
  * @param {string} period

@@ -5,8 +5,8 @@ import { runAgain } from "./add.js";
 import { access, get, hiddenBy } from "./api.js";
 import { cancelChildren, children } from "./cancel.js";
 import {
-  attempts, batchLinks, dump, errorText, extent, failure, headerList, jobLink, letterNote, namedJobLink, payloadView, related, situation,
-  stateBadge, stateText, stateTone, taskOf,
+  attempts, batchLinks, dump, errorText, extent, failure, headerList, jobLink, labelLinks, letterNote, namedJobLink, payloadView, related,
+  situation, stateBadge, stateText, stateTone, taskOf,
 } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { capital, integer, plural, sentence } from "./format.js";
@@ -174,7 +174,7 @@ function details(queue, subject, job) {
   const schedule = job.state === "schedule";
   const rows = Object.entries({
     Name: job.name, Subject: !job.name && subject, ID: job.id, "Message ID": job.msg_id, Tenant: related(queue, "tenant", job), Key: related(queue, "key", job),
-    Batches: batchLinks(queue, job, job.batches), "Runs after": batchLinks(queue, job, job.after),
+    Labels: labelLinks(queue, job), Batches: batchLinks(queue, job, job.batches), "Runs after": batchLinks(queue, job, job.after),
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": !job.timeline && batchLinks(queue, job, job.steps),
     Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(queue, job),
     "Late firings": job.late?.map((time) => new Date(time).toLocaleString()).join("; "),
@@ -199,10 +199,10 @@ function details(queue, subject, job) {
  */
 function fromLetter(letter, info) {
   if (!letter?.dead) return undefined;
-  const { job: seq, reason, detail: text, deliveries, id, key, tenant, consumer } = letter.dead;
+  const { job: seq, reason, detail: text, deliveries, id, key, tenant, labels, consumer } = letter.dead;
   const published = letter.headers.find(([header]) => header === "Holdfast-Dead-Published")?.[1] ?? letter.time;
   return {
-    seq, id, key, tenant, consumer, published, state: "dead", failing: true, priority: -1, ended: letter.time, attempts: Number(deliveries),
+    seq, id, key, tenant, labels, consumer, published, state: "dead", failing: true, priority: -1, ended: letter.time, attempts: Number(deliveries),
     errors: [{ time: letter.time, reason, text }], timeline: info?.timeline, parent: info?.parent, workflow: letter.dead.workflow,
     failure_seq: letter.headers.find(([header]) => header === "Holdfast-Dead-Failure")?.[1], has_output: info?.has_output,
     redrive_warnings: info?.redrive_warnings,

@@ -1,7 +1,7 @@
 // The rows of the lists: messages, jobs, records and dead letters, and the table of schedules.
 
 import { access } from "./api.js";
-import { attempts, batchLinks, errorLine, headerList, jobLink, payloadView, related, situation, snippet, stateBadge } from "./describe.js";
+import { attempts, batchLinks, errorLine, headerList, jobLink, labelLinks, payloadView, related, situation, snippet, stateBadge } from "./describe.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
 import { isJobQueue } from "./queues.js";
@@ -18,7 +18,7 @@ import { address, badge, moment, name, table } from "./widgets.js";
  * @param {Preview} m
  */
 const jobHeaders = (m) =>
-  m.headers.map(([key]) => key).filter((key) => /^holdfast-(delay|deliver-at|priority|key|unique|tenant|batch|after|replace)$/i.test(key));
+  m.headers.map(([key]) => key).filter((key) => /^holdfast-(delay|deliver-at|priority|key|unique|tenant|labels|batch|after|replace)$/i.test(key));
 
 /** @param {string} text */
 const short = (text) => (text.length > 80 ? `${text.slice(0, 80)}…` : text);
@@ -39,6 +39,7 @@ function facts(queue, { seq, job, dead, time }) {
     dead?.job && (isJobQueue(queue) ? fact("Dead letter", seq) : fact("Job", name(dead.job))),
     dead && !dead.workflow && fact("Attempts", name(dead.deliveries)), dead && fact("Consumer", name(dead.consumer)),
     fact("ID", id && name(id)), fact("Tenant", related(queue, "tenant", named)), fact("Key", related(queue, "key", named)),
+    fact("Labels", labelLinks(queue, named)),
     job?.abridged && jobLink(queue, job.seq, "Open this large record"),
     job && (job.parent ? fact("Child of", jobLink(queue, job.parent)) : fact("Batch", batchLinks(queue, job, job.batches))),
     job?.failure_of && fact("Failure of", jobLink(queue, job.failure_of)),

@@ -25,13 +25,13 @@ import { workerPanel } from "./workers.js";
 /** @typedef {Record<string, string>} Query */
 
 const labels = {
-  job: "Sequence or ID", text: "Text in arguments or errors", key: "Key", tenant: "Tenant", batch: "Batch", filter: "Subject filter",
-  error: "Error contains", from: "From sequence",
+  job: "Sequence or ID", text: "Text in arguments or errors", label: "Label as name=value", key: "Key", tenant: "Tenant", batch: "Batch",
+  filter: "Subject filter", error: "Error contains", from: "From sequence",
 };
 const periods = { "Any time": "", "Last 15 minutes": "900", "Last hour": "3600", "Last 24 hours": "86400", "Last 7 days": "604800" };
 
 /** The parameters of each tab. With job, or a text without a tab or state, the page has the tab "found", which searches all the others. */
-const common = ["job", "text", "key", "tenant", "filter"];
+const common = ["job", "text", "label", "key", "tenant", "filter"];
 const parameters = {
   messages: ["filter", "from"],
   stored: [...common, "state"],
@@ -151,7 +151,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
 
   function showForm() {
     const fields = parameters[currentTab()].filter((field) => field in labels || field === "within")
-      .filter((field) => !access.hidesPayloads || (field !== "text" && field !== "error"));
+      .filter((field) => !access.hidesPayloads || !["text", "error", "label"].includes(field));
     if (queue.records && currentTab() !== "schedules" && currentTab() !== "asks") fields.splice(fields.indexOf("tenant") + 1, 0, "batch");
     const control = (/** @type {string} */ field) => {
       const label = field === "job" && currentTab() === "schedules" ? "Name" : labels[/** @type {keyof typeof labels} */ (field)];

@@ -59,11 +59,11 @@
 
 /**
  * @typedef {{ reason: string, detail: string, job: string, consumer: string, deliveries: string, id?: string, key?: string,
- *   tenant?: string, workflow?: boolean }} Death
+ *   tenant?: string, labels?: Record<string, string>, workflow?: boolean }} Death
  * @typedef {{ text: string, binary: boolean, shown: number, size: number }} Content
  * @typedef {"ready" | "running" | "delayed" | "blocked" | "waiting" | "schedule" | "done" | "dead" | "cancelled"} State
  * @typedef {{ time: string, reason: string, text?: string }} Failure
- * @typedef {{ seq: string, id?: string, msg_id?: string, tenant?: string, key?: string, priority: number, state: State,
+ * @typedef {{ seq: string, id?: string, msg_id?: string, tenant?: string, key?: string, labels?: Record<string, string>, priority: number, state: State,
  *   consumer?: string, held_by?: string, held_until?: string, holder?: string, published: string, due?: string, started?: string,
  *   tenant_limit?: string, lease_end?: string, ended?: string, worker?: string, attempts: number, max_attempts?: number, errors?: Failure[],
  *   reason?: string, dead_seq?: string, progress?: string, traceparent?: string, result?: Content, pattern?: string,
@@ -115,7 +115,7 @@
  *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[], undone?: Choice[],
  *   accepted?: boolean, rejected?: string, removal?: Removal, failure_jobs?: number }} Outcome
  * @typedef {{ children: number, bound: number, failure_tasks: string[], parents: string[] }} CancelEffects
- * @typedef {{ task?: string, filter?: string, tenant?: string }} Selection
+ * @typedef {{ task?: string, filter?: string, tenant?: string, labels?: Record<string, string> }} Selection
  * @typedef {{ token?: string, more?: boolean, total?: number, selection?: Selection, permanent?: boolean, everything?: boolean,
  *   skip_failure_tasks?: boolean }} RemovalOptions
  * @typedef {{ number: string, action: string, time: string, expires?: string, selection?: Selection, removed: number, schedules?: number,
