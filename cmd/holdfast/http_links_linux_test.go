@@ -46,6 +46,22 @@ func TestHTTPLinksSignTheOptionsOfAJob(t *testing.T) {
 	g.expect("POST /tasks/a?redirect=https://other.test/{outcome}", "", "400.*only a signed link")
 }
 
+func TestHTTPTakesLabelsExceptFromTheHolderOfALink(t *testing.T) {
+	t.Parallel()
+	g, shop := startShopGateway(t)
+	const own = `Holdfast-Labels: {"order":"18"}`
+	g.expect("POST /tasks/a", "1", "202", own)
+	g.expect("GET /jobs/1", "", `200.*"labels":{"order":"18"}`)
+	g.expect("POST /tasks/a", "1", "400.*control character", `Holdfast-Labels: {"order":"\n"}`)
+	link := signRequest(`POST /tasks/a?labels={"order":"17"}`)
+	g.expect(link, "1", "202", own)
+	shop.wantStored("SHOP", 2, `shop.a 1 map[Holdfast-Labels:[{"order":"17"}]]`)
+	g.expect(signRequest("POST /tasks/a")+"&labels=%7B%7D", "1", "403")
+	if view := g.call(signRequest("GET /jobs/2"), ""); strings.Contains(view, "order") {
+		t.Errorf("a link shows the labels: %s", view)
+	}
+}
+
 func TestHTTPLinksReplyAsTheirSendersWant(t *testing.T) {
 	t.Parallel()
 	g, shop := startShopGateway(t)

@@ -278,14 +278,16 @@ func TestWorkReportsResultsErrorsAndProgress(t *testing.T) {
 func TestWorkErrorsHaveTheCauseAndTheLastOutput(t *testing.T) {
 	t.Parallel()
 	w := startWorkTest(t, "--max-deliver 1")
+	const labels = `{"site":"$(id)"}`
 	cases := []struct{ script, start, end string }{
 		{"yes | head -n 3000 >&2; echo page 7 >&2; kill -9 $$", "signal: killed: y\n", "y\npage 7"},
 		{"echo page 7; exit 137", "exit status 137: ", "page 7"},
 		{"echo page 7 >&2; echo snoze >&3", "descriptor 3: ", ": page 7"},
 		{`echo "$JOB_TENANT/$JOB_KEY" >&2; exit 1`, "acme/order-7", "acme/order-7"},
+		{`echo "$JOB_LABELS" >&2; exit 1`, labels, labels},
 	}
 	for _, c := range cases {
-		w.publish(c.script, nats.Header{"holdfast-tenant": {"acme"}, "Holdfast-Key": {"order-7"}})
+		w.publish(c.script, nats.Header{"holdfast-tenant": {"acme"}, "Holdfast-Key": {"order-7"}, "Holdfast-Labels": {labels}})
 	}
 	w.work("", `eval "$(cat)"`)
 	w.awaitStored("Q_DEAD", uint64(len(cases)))

@@ -270,6 +270,19 @@ func TestACancelByLabelCatchesARunningFanOut(t *testing.T) {
 	})
 }
 
+func TestASecondPassLeavesTheFailureJobsThatTheCancelHasStarted(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.declareUndo(nil)
+		n.PublishJob("s.trip", hdrLabels, order17)
+		req := m{"action": "cancel", "seqs": []uint64{1}, "removal": m{"token": "t", "everything": true}}
+		n.wantBulk(req, 1, 0)
+		req["second_pass"] = m{"labels": m{"order": "17"}}
+		n.wantBulk(req, 0, 0)
+		n.WantStored(2)
+	})
+}
+
 func TestASecondPassWaitsForOneLeaseAndNotForTheNextLeader(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {

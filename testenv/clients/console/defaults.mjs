@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { chromium } from "playwright-core";
 
 import { cancelAll } from "./cancel-all.mjs";
+import { labels } from "./labels.mjs";
 import { confirm, env, open, options, press, sees } from "./page.mjs";
 import { redrives } from "./redrives.mjs";
 import { findTenants } from "./tenants.mjs";
@@ -39,6 +40,7 @@ test("the default choices, during leader changes", async (t) => {
 
   await redrives(t, cluster);
   await cancelAll(t, cluster);
+  await labels(t, cluster);
   await findTenants(t, cluster);
 
   await t.test("a slash in a field is no shortcut", async () => {

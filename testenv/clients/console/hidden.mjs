@@ -19,7 +19,9 @@ async function fill({ nc, js, addQueue }) {
   let count = 0;
   for (const workflow of [false, true]) {
     for (const end of ["+WPI", "+ACK secret", `+TERM${workflow ? stack.replace("404", "500") : stack}`]) {
-      const { seq } = await js.publish("private.a", "secret", options({ "X-Card": "secret", "Holdfast-Batch": "b", "Holdfast-Id": `private-${++count}` }));
+      const { seq } = await js.publish("private.a", "secret", options({
+        "X-Card": "secret", "Holdfast-Labels": '{"card":"secret"}', "Holdfast-Batch": "b", "Holdfast-Id": `private-${++count}`,
+      }));
       const job = await nc.request("$JS.API.CONSUMER.MSG.NEXT.PRIVATE.workers", '{"batch":1,"holdfast_workflows":true}', { noMux: true, timeout: 30_000 });
       for (const to of [{ name: "approve" }, { topic: "chat" }]) {
         await nc.request("$JS.API.JOB.SIGNAL.PRIVATE", JSON.stringify({ seq, ...to, value: btoa("secret") }), options({}));
@@ -70,7 +72,7 @@ export async function hiddenPayloads(admin, support) {
     assert.equal(response.status(), 200, route);
     assert.doesNotMatch(await response.text(), secret, route);
   }
-  for (const route of ["payload?seq=1", "output?seq=3", "letters?error=s", ...["jobs", "matches", "records", "letters", "reasons"].map((list) => `${list}?text=s`)]) {
+  for (const route of ["payload?seq=1", "output?seq=3", "letters?error=s", ...["jobs", "matches", "records", "letters", "reasons"].flatMap((list) => [`${list}?text=s`, `${list}?label=card=s`])]) {
     const response = await read(support, route);
     assert.equal(response.status(), 403, route);
     assert.match(await response.text(), /--admin-hide-payloads/, route);

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+)
+
+func TestJobsAreListedAndChangedByLabel(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--ack-wait 1h")
+	const order17 = `Holdfast-Labels:{"order":"17","site":"a=b"}`
+	for _, reply := range []string{"+ACK", "+TERM", "+TERM"} {
+		j.add("q.a", order17, "Holdfast-Tenant:acme")
+		j.reply(j.take(), reply)
+	}
+	j.await("Q", "2 in Q_DEAD")
+	j.add("q.a", order17, "Holdfast-Tenant:other")
+	j.add("q.a", `Holdfast-Labels:{"order":"18\u202e%s"}`)
+	j.add("q.a")
+
+	j.wantSeqs("--label order=17", 4)
+	j.wantSeqs("--label order=17 --label site=a=b --state all", 4, 3, 2, 1)
+	j.wantSeqs("--label order=17 --label site=a --state all")
+	j.wantSeqs("--label order=17 --tenant acme --search payload", 3, 2, 1)
+	j.job(shell.ExitOK, "info Q 2", "Labels order=17, site=a=b")
+	if out := j.job(shell.ExitOK, "ls Q", "LABELS", "%s"); strings.Contains(out, "\u202e") {
+		t.Errorf("a label has changed the direction of the text:\n%s", out)
+	}
+	j.job(shell.ExitUsage, "ls Q --label order", "such as order=17")
+	j.job(shell.ExitUsage, "ls Q --label order=", "has 0 bytes")
+	j.job(shell.ExitUsage, "ls Q --label order=17 --label order=18", "given twice")
+	j.job(shell.ExitUsage, "cancel Q --all --all-tenants", "needs --label")
+
+	const needsTenant = "Add --tenant or --all-tenants"
+	j.want(shell.ExitFailed, "redrive Q --label order=17", needsTenant)
+	j.want(shell.ExitFailed, "redrive Q --label order=17 --reason term", needsTenant)
+	j.want(shell.ExitOK, "redrive Q --label order=18", "Moved 0 dead letters")
+	j.want(shell.ExitOK, "redrive Q --label order=17 --reason term --all-tenants --limit 1", "Moved 1 dead letter")
+	j.want(shell.ExitOK, "redrive Q --label order=17 --tenant acme", "Moved 1 dead letter")
+	j.job(shell.ExitOK, "rerun Q 1")
+	j.wantSeqs("--label order=17", 4, 7, 8, 9)
+
+	j.job(shell.ExitFailed, "cancel Q --label order=17 -f", needsTenant)
+	j.job(shell.ExitOK, "cancel Q --label order=17 --tenant acme -f", "Cancelled 3 jobs")
+	j.job(shell.ExitOK, "cancel Q --label order=17 --all-tenants -f", "Cancelled 1 job")
+	j.wantSeqs("", 5, 6)
+}
