@@ -37,7 +37,7 @@ test("a program's own option named hold gets a warning, and changes no retry", a
   await Promise.all([pay.enqueue(), pay.enqueue()]);
   await jobs.advance("10m");
   assert.equal(calls, 2);
-  assert.match(warnings.join(), /hold must be "tenant" or "queue"/);
+  assert.match(warnings.join(), /hold must be "tenant", "limit" or "queue"/);
 });
 
 test("a hold lasts until a Date, or for a second if that is invalid", async () => {

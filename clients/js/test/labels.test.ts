@@ -92,7 +92,7 @@ test("a limit is stored and checked", async () => {
   for (const mistake of [{ tasks: "fetch" }, { tasks: [] }, { by: "a b" }, { maxRunning: 0 }, { weight: 1 }])
     await assert.rejects(sites.configure(mistake as never), INVALID);
   await assert.rejects(slow.configure({ by: "host" }), INVALID);
-  assert.throws(() => queue.limit("sites", undefined as never), INVALID);
+  assert.throws(() => queue.limit("sites", undefined), INVALID);
   await assert.rejects(queue.limit("other").configure({ tasks: ["fetch"] }), /at most one/);
   await sites.remove();
   await assert.rejects(sites.info(), /no limit sites/);

@@ -18,7 +18,7 @@ from holdfast_mq.testing import TestClient
 
 
 def test_a_hold_needs_a_valid_scope() -> None:
-    with pytest.raises(InvalidError, match='"tenant" or "queue", not True'):
+    with pytest.raises(InvalidError, match='"tenant", "limit" or "queue", not True'):
         RetryAfter(1, hold=True)  # type: ignore[arg-type]
 
 

@@ -9,6 +9,7 @@
 # 5000000 bytes: InvalidError
 # 9000000 bytes: InvalidError
 # in 400 days: InvalidError
+# labels: 2 jobs
 import contextlib
 import os
 import socket
@@ -25,6 +26,8 @@ from django.db import connection, transaction
 from django.tasks import task
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
+
+from holdfast_mq.django import with_labels
 
 closed = socket.socket()
 closed.bind(("127.0.0.1", 0))
@@ -98,3 +101,9 @@ connection.cursor().execute("PRAGMA query_only = false")
 for size in 4_000_000, 5_000_000, 9_000_000:
     report(f"{size} bytes", lambda size=size: greet.enqueue("x" * size))
 report("in 400 days", lambda: greet.using(run_after=timezone.now() + timedelta(days=400)).enqueue("Ada"))
+
+labelled = with_labels(greet, {"order": "17"}).using(priority=10)
+labelled.enqueue("Ada")
+with transaction.atomic():
+    labelled.enqueue("Bob")
+print("labels:", greet.get_backend()._queue("default").counts(labels={"order": "17"}).ready, "jobs")
