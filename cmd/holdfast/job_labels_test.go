@@ -46,4 +46,27 @@ func TestJobsAreListedAndChangedByLabel(t *testing.T) {
 	j.job(shell.ExitOK, "cancel Q --label order=17 --tenant acme -f", "Cancelled 3 jobs")
 	j.job(shell.ExitOK, "cancel Q --label order=17 --all-tenants -f", "Cancelled 1 job")
 	j.wantSeqs("", 5, 6)
+	j.want(shell.ExitOK, "undo Q", "cancel, tenant acme, labels order=17")
+}
+
+func TestAQueueIsPurgedByLabel(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--ack-wait 1h")
+	for _, order := range []string{"17", "18"} {
+		j.job(shell.ExitOK, "add Q a 1 --label order="+order)
+		j.reply(j.take(), "+TERM")
+	}
+	j.await("Q", "2 in Q_DEAD")
+	for _, options := range []string{"--label order=17", "--label order=17 --label site=a --tenant acme", "--label order=18"} {
+		j.job(shell.ExitOK, "add Q a 1 "+options)
+	}
+	j.job(shell.ExitUsage, "add Q a 1 --label a=1 --label b=1 --label c=1 --label d=1 --label e=1", "use at most 4")
+	j.want(shell.ExitUsage, "purge Q --tenant acme", "needs --label")
+	j.want(shell.ExitUsage, "purge Q --history --label order=17", "cannot be purged by label")
+	j.want(shell.ExitFailed, "purge Q --label order=17 -f", "Add --tenant or --all-tenants")
+	j.want(shell.ExitFailed, "cancel Q --label order=19 -f", "has no job with order=19")
+	j.want(shell.ExitOK, "purge Q --label order=17 --tenant acme --everything --permanent -f", "Removed 1 job")
+	j.want(shell.ExitOK, "cancel Q --label order=17 -f", "Removed 1 job")
+	j.want(shell.ExitOK, "purge Q --dead --label order=17 -f", "Removed 1 dead letter")
+	j.wantSeqs("--state ready,dead", 5, 2)
 }

@@ -29,6 +29,7 @@ type removals struct {
 	undoing  bool // an undoOp is in flight or scheduled
 	resuming bool // it is storing a job right now
 	sweeper  removalSweeper
+	erased   erasedSelections
 }
 
 // An openRemoval expects further jobs until a time.
@@ -47,12 +48,13 @@ func newRemovals(q *Queue) *removals {
 }
 
 func selectsAll(s *jsapi.JobSelection) bool {
-	return s != nil && s.Task == "" && s.Tenant == "" && (s.Filter == "" || s.Filter == ">")
+	return s != nil && s.Task == "" && s.Tenant == "" && s.Labels == "" && (s.Filter == "" || s.Filter == ">")
 }
 
 // reload discards the planned state, after the plan was rebuilt.
 func (r *removals) reload() {
 	r.store.Reload()
+	r.erased = erasedSelections{}
 	r.sweeper.root, r.sweeper.seq, r.sweeper.swept = 0, 0, 0
 	r.continueWork()
 }

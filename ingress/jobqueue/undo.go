@@ -6,10 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // cascadePoll is the pause between two checks whether the batches have done the work that precedes an undo.
@@ -172,10 +174,11 @@ func (c *laterCancels) load(store *removal.Store) (complete bool) {
 }
 
 // selects reports whether a cancel after the removal number selects a job.
-func (c *laterCancels) selects(number uint64, tenant, task, subject string) bool {
+func (c *laterCancels) selects(number uint64, tenant, task string, m *record.Message) bool {
 	matches := func(later jsapi.JobRemoval) bool {
 		s := later.Selection
-		return later.Number > number && cmp.Or(s.Task, task) == task && jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), subject)
+		return later.Number > number && cmp.Or(s.Task, task) == task &&
+			jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), m.Subject) && jobs.LabelsIn(m.Header).Match(s.Labels)
 	}
 	return slices.ContainsFunc(c.byTenant[""], matches) || slices.ContainsFunc(c.byTenant[tenant], matches)
 }

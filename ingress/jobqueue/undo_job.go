@@ -67,7 +67,7 @@ func (o *undoOp) obstacle(from *removal.Removal, x *resumption) jsapi.Omission {
 	}
 	mayBeSelected := len(o.cancels.byTenant) > 0 && q.failures.links.RecordOf(m) == nil
 	if mayBeSelected &&
-		o.cancels.selects(from.Number, q.rules.TenantText(m.Subject, m.Header), q.stats.table.Name(m.Subject), m.Subject) {
+		o.cancels.selects(from.Number, q.rules.TenantText(m.Subject, m.Header), q.stats.table.Name(m.Subject), m) {
 		return jsapi.OmittedLaterCancel
 	}
 	return ""

@@ -33,6 +33,7 @@ paths:
         - {name: Holdfast-Deliver-At, in: header, schema: {type: string}, description: "The earliest start, as an RFC 3339 time."}
         - {name: Holdfast-Priority, in: header, schema: {type: integer, minimum: 0, maximum: 9}, description: "Higher priorities run first."}
         - {name: Holdfast-Key, in: header, schema: {type: string}, description: "Jobs that share a key run one at a time, in order."}
+        - {name: Holdfast-Labels, in: header, schema: {type: string}, description: 'Up to four labels, as a JSON object of strings such as {"order":"17"}.'}
         - {name: Holdfast-Tenant, in: header, schema: {type: string}, description: "The same as the parameter tenant."}
         - {name: Holdfast-Tenant-Token, in: header, schema: {type: integer, minimum: 2, maximum: 16}, description: "The queue's tenant token, for a user who may not read it."}
         - {name: Holdfast-Id, in: header, schema: {type: string}, description: "The same as Idempotency-Key."}
@@ -61,6 +62,7 @@ paths:
         - {name: deliver_at, in: query, schema: {type: string}, description: "The same as Holdfast-Deliver-At."}
         - {name: priority, in: query, schema: {type: string}, description: "The same as Holdfast-Priority."}
         - {name: key, in: query, schema: {type: string}, description: "The same as Holdfast-Key."}
+        - {name: labels, in: query, schema: {type: string}, description: "The same as Holdfast-Labels."}
         - {name: reuse_id, in: query, schema: {type: string}, description: "Like Holdfast-Reuse-Id. Once the new job is done, a redrive also skips the dead one."}
         - {name: unique, in: query, schema: {type: string}, description: "The same as Holdfast-Unique."}
         - {name: replace, in: query, schema: {type: string}, description: "The same as Holdfast-Replace."}
@@ -301,6 +303,7 @@ components:
         id: {type: string}
         tenant: {type: string}
         key: {type: string}
+        labels: {type: object, additionalProperties: {type: string}}
         held_by: {type: string, description: Why the job is not running.}
         attempts: {type: integer}
         progress: {type: string}

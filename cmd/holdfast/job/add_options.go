@@ -64,6 +64,7 @@ func (o *jobOptions) flagHeaders() map[string]string {
 		jsapi.HdrJobMaxDelay:  durationText(o.MaxDelay),
 		jsapi.HdrJobKey:       string(o.Key),
 		jsapi.HdrJobTenant:    string(o.Tenant),
+		jsapi.HdrJobLabels:    string(o.Labels),
 		jsapi.HdrJobBackoff:   strings.TrimSuffix(durationText(o.Backoff)+","+durationText(o.BackoffMax), ","),
 		jsapi.HdrJobTimeout:   durationText(o.Timeout),
 		jsapi.HdrTTL:          durationText(o.TTL),

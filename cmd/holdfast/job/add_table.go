@@ -29,25 +29,26 @@ type addCmd struct {
 
 // jobOptions become the headers of a job. The server validates their values.
 type jobOptions struct {
-	Delay       *time.Duration   `type:"delay" xor:"when" placeholder:"DURATION" help:"Run it after this long. With forever, it waits for holdfast job run or finish."`
-	At          time.Time        `xor:"when" placeholder:"TIME" help:"Run it at this time, such as 2027-01-02T08:00:00Z or '2027-01-02 08:00 +01:00'."`
-	Priority    natsclient.Value `placeholder:"PRIORITY" help:"low, normal, high, urgent, or 0 to 9 (default: normal, which is 4)."`
-	ID          natsclient.Value `new:"" name:"id" once:"" placeholder:"ID" help:"Store nothing if a stored or recorded job has this ID."`
-	ReuseID     bool             `name:"reuse-id" help:"Take the ID even if a dead or cancelled job has it."`
-	Unique      natsclient.Value `new:"" once:"" xor:"unique" placeholder:"NAME" help:"Store nothing while a job of the task with this name is waiting or running."`
-	Message     messageFlag      `placeholder:"TOPIC JSON" help:"Give a message to the workflow with the --unique name, which is stored first if there is none. --id then names the message."`
-	Debounce    natsclient.Value `new:"" once:"" xor:"unique" placeholder:"NAME" help:"Replace the job of the task that has this name. With --delay, only the last of a burst runs."`
-	MaxDelay    *time.Duration   `type:"wait" placeholder:"DURATION" help:"Longest time for which --debounce puts the job off."`
-	Key         natsclient.Value `new:"" once:"" placeholder:"KEY" help:"Jobs with the same key run one at a time, in order."`
-	Tenant      natsclient.Value `new:"" once:"" placeholder:"NAME" help:"The tenant. Tenants share the workers fairly."`
-	MaxAttempts *int             `placeholder:"N" help:"Attempts before the job is dead (default: the queue's)."`
-	Backoff     *time.Duration   `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure (default: the queue's)."`
-	BackoffMax  *time.Duration   `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry. It needs --backoff."`
-	Timeout     *time.Duration   `placeholder:"DURATION" help:"Fail an attempt that takes longer."`
-	TTL         *time.Duration   `name:"ttl" type:"period" placeholder:"DURATION" help:"Cancel the job if it has not ended after this long."`
-	Batch       []string         `new:"" placeholder:"NAME" help:"Join these batches."`
-	After       []string         `new:"" placeholder:"NAME" help:"Wait until the members of these batches have ended."`
-	OnFailure   natsclient.Value `placeholder:"ACTION" help:"What the job does if one of those members failed: die or run (default: die)."`
+	Delay       *time.Duration    `type:"delay" xor:"when" placeholder:"DURATION" help:"Run it after this long. With forever, it waits for holdfast job run or finish."`
+	At          time.Time         `xor:"when" placeholder:"TIME" help:"Run it at this time, such as 2027-01-02T08:00:00Z or '2027-01-02 08:00 +01:00'."`
+	Priority    natsclient.Value  `placeholder:"PRIORITY" help:"low, normal, high, urgent, or 0 to 9 (default: normal, which is 4)."`
+	ID          natsclient.Value  `new:"" name:"id" once:"" placeholder:"ID" help:"Store nothing if a stored or recorded job has this ID."`
+	ReuseID     bool              `name:"reuse-id" help:"Take the ID even if a dead or cancelled job has it."`
+	Unique      natsclient.Value  `new:"" once:"" xor:"unique" placeholder:"NAME" help:"Store nothing while a job of the task with this name is waiting or running."`
+	Message     messageFlag       `placeholder:"TOPIC JSON" help:"Give a message to the workflow with the --unique name, which is stored first if there is none. --id then names the message."`
+	Debounce    natsclient.Value  `new:"" once:"" xor:"unique" placeholder:"NAME" help:"Replace the job of the task that has this name. With --delay, only the last of a burst runs."`
+	MaxDelay    *time.Duration    `type:"wait" placeholder:"DURATION" help:"Longest time for which --debounce puts the job off."`
+	Key         natsclient.Value  `new:"" once:"" placeholder:"KEY" help:"Jobs with the same key run one at a time, in order."`
+	Tenant      natsclient.Value  `new:"" once:"" placeholder:"NAME" help:"The tenant. Tenants share the workers fairly."`
+	Labels      natsclient.Labels `name:"label" placeholder:"NAME=VALUE" help:"A label, by which the job can be found and limited. Up to four may be given."`
+	MaxAttempts *int              `placeholder:"N" help:"Attempts before the job is dead (default: the queue's)."`
+	Backoff     *time.Duration    `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure (default: the queue's)."`
+	BackoffMax  *time.Duration    `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry. It needs --backoff."`
+	Timeout     *time.Duration    `placeholder:"DURATION" help:"Fail an attempt that takes longer."`
+	TTL         *time.Duration    `name:"ttl" type:"period" placeholder:"DURATION" help:"Cancel the job if it has not ended after this long."`
+	Batch       []string          `new:"" placeholder:"NAME" help:"Join these batches."`
+	After       []string          `new:"" placeholder:"NAME" help:"Wait until the members of these batches have ended."`
+	OnFailure   natsclient.Value  `placeholder:"ACTION" help:"What the job does if one of those members failed: die or run (default: die)."`
 
 	Header []natsclient.Verbatim `short:"H" sep:"none" placeholder:"NAME:VALUE" help:"Any other header. May be repeated."`
 }

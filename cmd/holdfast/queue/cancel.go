@@ -12,7 +12,7 @@ import (
 
 // Run cancels the selected jobs and schedules, or removes dead letters.
 func (k *cancelCmd) Run(p *natsclient.Process) error {
-	purge := &purgeCmd{Name: k.Name, Filter: k.Filter, Dead: k.Dead, Force: k.Force}
+	purge := &purgeCmd{Name: k.Name, Filter: k.Filter, ByLabel: k.ByLabel, Dead: k.Dead, Force: k.Force}
 	return run(p, &k.Client, func(ctx context.Context, c *client) error {
 		stream, err := purge.target(ctx, c)
 		if err != nil {
@@ -23,20 +23,20 @@ func (k *cancelCmd) Run(p *natsclient.Process) error {
 			client: c, result: result, action: jsapi.BulkCancel, flags: k.Removal, children: k.Children, force: k.Force,
 		}
 		switch {
-		case k.Dead && k.Filter == nil:
+		case k.Dead && len(k.Seq) > 0:
 			result.Count, err = k.removeLetters(ctx, c, stream)
 		case k.Dead:
 			result.Count, err = purge.purgeStream(ctx, c, stream)
-		case k.Filter == nil:
+		case len(k.Seq) > 0:
 			err = jobs.removeSequences(ctx, k.Seq)
 		default:
-			err = jobs.removeMatches(ctx, *k.Filter)
+			err = jobs.removeMatches(ctx, purge.search())
 		}
 		switch {
 		case result.Count+result.FailureJobs > 0:
 			return errors.Join(err, c.printRemoved(stream, result))
 		case err == nil:
-			return fmt.Errorf("%s has no %s on %s", stream.Config.Name, noun(stream), orZero(k.Filter))
+			return fmt.Errorf("%s has no %s%s", stream.Config.Name, noun(stream), describeSearch(purge.search()))
 		}
 		return err
 	})

@@ -208,10 +208,18 @@ type resumeCmd struct {
 	Client   natsclient.ClientFlags `embed:""`
 }
 
+// labelSelection is the flags with which cancel and purge select by label.
+type labelSelection struct {
+	Labels natsclient.Labels      `name:"label" placeholder:"NAME=VALUE" help:"Only jobs with this label. May be repeated. A cancel also waits for the running jobs, and then cancels those that have arrived meanwhile."`
+	Tenant natsclient.Value       `once:"" placeholder:"NAME" help:"The tenant of the jobs that --label selects."`
+	Scope  natsclient.TenantScope `embed:""`
+}
+
 type cancelCmd struct {
 	Name     string                  `arg:"" help:"Name of the queue."`
 	Seq      sequences               `xor:"which" placeholder:"N" help:"The sequences of the jobs or schedules to cancel, as a publish returned them."`
 	Filter   *string                 `xor:"which" once:"" placeholder:"SUBJECT" help:"Cancel the jobs on these subjects; wildcards are allowed."`
+	ByLabel  labelSelection          `embed:""`
 	Children bool                    `negatable:"" default:"true" help:"Also cancel the descendants of these jobs. With --no-children, only a workflow's own option ends them."`
 	Dead     bool                    `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
 	Removal  natsclient.RemovalFlags `embed:""`
@@ -222,6 +230,7 @@ type cancelCmd struct {
 type purgeCmd struct {
 	Name    string                  `arg:"" help:"Name of the queue."`
 	Filter  *string                 `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	ByLabel labelSelection          `embed:""`
 	Dead    bool                    `xor:"stream" help:"Remove the dead letters instead of the jobs."`
 	History bool                    `xor:"stream" help:"Remove the records of the history instead of the jobs. That frees their IDs."`
 	Removal natsclient.RemovalFlags `embed:""`

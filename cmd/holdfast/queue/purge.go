@@ -31,14 +31,14 @@ func (k *purgeCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		result := &removed{Stream: stream.Config.Name}
-		resets := k.Filter == nil && k.Removal.Everything && k.Removal.Permanent
+		resets := k.Filter == nil && k.ByLabel.Labels == "" && k.Removal.Everything && k.Removal.Permanent
 		if k.Dead || k.History || resets {
 			result.Count, err = k.purgeStream(ctx, c, stream)
 		} else {
 			jobs := &jobRemoval{
 				client: c, result: result, action: jsapi.BulkPurge, flags: k.Removal, children: true, force: k.Force,
 			}
-			err = jobs.removeMatches(ctx, orZero(k.Filter))
+			err = jobs.removeMatches(ctx, k.search())
 		}
 		if err != nil {
 			return err
@@ -68,8 +68,53 @@ func (k *purgeCmd) target(ctx context.Context, c *client) (*jsapi.StreamInfo, er
 	return history, err
 }
 
+// search returns the conditions of --filter and --label.
+func (k *purgeCmd) search() jsapi.JobSearchRequest {
+	return jsapi.JobSearchRequest{JobListRequest: jsapi.JobListRequest{
+		Filter: orZero(k.Filter), Labels: jsapi.Labels(k.ByLabel.Labels), Tenant: string(k.ByLabel.Tenant),
+		AllTenants: k.ByLabel.Scope.AllTenants,
+	}}
+}
+
+// describeSearch returns the words that follow "3 jobs".
+func describeSearch(search jsapi.JobSearchRequest) (text string) {
+	if search.Filter != "" {
+		text = " on " + search.Filter
+	}
+	if search.Labels != "" {
+		text += " with " + natsclient.DescribeLabels(search.Labels)
+	}
+	return text
+}
+
+// purgeLettersByLabel removes the selected dead letters for good.
+func (k *purgeCmd) purgeLettersByLabel(ctx context.Context, c *client) (removed uint64, _ error) {
+	c.WaitForLeaders()
+	search := k.search()
+	search.View, search.State = "ended", jsapi.JobDead
+	seqs, err := c.Jobs.SearchAll(ctx, k.Name, search)
+	if err == nil && !k.Force && len(seqs) > 0 {
+		err = c.Confirm(ctx, "remove "+count(uint64(len(seqs)), "dead letter")+describeSearch(search)+" of "+k.Name)
+	}
+	if err != nil {
+		return 0, natsclient.ExplainTenantScope(err)
+	}
+	for page := range slices.Chunk(seqs, jsapi.MaxJobListScan) {
+		req := jsapi.JobBulkRequest{Action: jsapi.BulkCancel, Seqs: page, View: search.View, State: search.State}
+		reply, err := c.Jobs.ChangeJobs(ctx, k.Name, req)
+		if err != nil {
+			return removed, fmt.Errorf("stopped after at least %d of %d dead letters: %w", removed, len(seqs), err)
+		}
+		removed += reply.Changed
+	}
+	return removed, nil
+}
+
 // purgeStream removes messages of any kind for good.
 func (k *purgeCmd) purgeStream(ctx context.Context, c *client, stream *jsapi.StreamInfo) (uint64, error) {
+	if k.ByLabel.Labels != "" {
+		return k.purgeLettersByLabel(ctx, c)
+	}
 	name, body := stream.Config.Name, jsapi.PurgeRequest{Subject: orZero(k.Filter)}
 	if k.History && k.Filter != nil {
 		body.Subject = "*." + body.Subject // a record's subject begins with its outcome
@@ -109,13 +154,16 @@ type jobRemoval struct {
 	action          string
 	flags           natsclient.RemovalFlags
 	children, force bool
+	secondPass      *jsapi.JobListRequest
 }
 
-// removeMatches removes the jobs on the subjects of a filter, which may be empty.
-func (r *jobRemoval) removeMatches(ctx context.Context, filter string) error {
+// removeMatches removes the jobs that a search finds.
+func (r *jobRemoval) removeMatches(ctx context.Context, search jsapi.JobSearchRequest) error {
 	c, queue := r.client, r.result.Stream
 	c.WaitForLeaders()
-	search := jsapi.JobSearchRequest{JobListRequest: jsapi.JobListRequest{Filter: filter}}
+	if r.action == jsapi.BulkCancel {
+		r.secondPass = natsclient.SecondPassOf(&search)
+	}
 	options := r.flags.Options(&search)
 	jobs, err := c.Jobs.SearchAll(ctx, queue, search)
 	var schedules []uint64
@@ -124,12 +172,9 @@ func (r *jobRemoval) removeMatches(ctx context.Context, filter string) error {
 		schedules, err = c.Jobs.SearchAll(ctx, queue, search)
 	}
 	if err != nil {
-		return err
+		return natsclient.ExplainTenantScope(err)
 	}
-	what := jobsAndSchedules(uint64(len(jobs)), uint64(len(schedules)))
-	if filter != "" {
-		what += " on " + filter
-	}
+	what := jobsAndSchedules(uint64(len(jobs)), uint64(len(schedules))) + describeSearch(search)
 	return r.remove(ctx, what, slices.Sorted(slices.Values(append(jobs, schedules...))), options)
 }
 
@@ -166,7 +211,7 @@ func (r *jobRemoval) removeSequences(ctx context.Context, seqs []uint64) error {
 // remove asks, and then removes the sorted sequences. what describes them.
 func (r *jobRemoval) remove(ctx context.Context, what string, seqs []uint64, options *jsapi.RemovalOptions) error {
 	c, queue := r.client, r.result.Stream
-	req := &jsapi.JobBulkRequest{Action: r.action, Seqs: seqs, Children: r.children, Removal: options}
+	req := &jsapi.JobBulkRequest{Action: r.action, Seqs: seqs, Children: r.children, Removal: options, SecondPass: r.secondPass}
 	if !r.force && len(seqs) > 0 {
 		effects, err := c.DescribeRemoval(ctx, queue, req)
 		if err == nil {

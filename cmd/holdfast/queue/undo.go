@@ -63,7 +63,8 @@ func (u *undoCmd) list(w io.Writer, c *client, removals []jsapi.JobRemoval) {
 // nameOf returns the action of a removal with its selection, as in "cancel, tenant acme".
 func nameOf(r *jsapi.JobRemoval) string {
 	words, s := []string{r.Action}, orZero(r.Selection)
-	for _, field := range [][2]string{{"task", s.Task}, {"filter", s.Filter}, {"tenant", s.Tenant}} {
+	labels := natsclient.DescribeLabels(s.Labels)
+	for _, field := range [][2]string{{"task", s.Task}, {"filter", s.Filter}, {"tenant", s.Tenant}, {"labels", labels}} {
 		if field[1] != "" {
 			words = append(words, field[0]+" "+field[1])
 		}

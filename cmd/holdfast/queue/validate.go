@@ -100,13 +100,16 @@ func checkSeqAlone(seqs sequences, match *natsclient.Match, group groupID) error
 
 // Validate demands a selection.
 func (k *cancelCmd) Validate() error {
-	if k.Name != "" && len(k.Seq) == 0 && k.Filter == nil {
-		return errors.New(`give --seq or --filter; "holdfast queue purge" removes all jobs`)
+	if k.Name != "" && len(k.Seq) == 0 && k.Filter == nil && k.ByLabel.Labels == "" {
+		return errors.New(`give --seq, --filter or --label; "holdfast queue purge" removes all jobs`)
+	}
+	if len(k.Seq) > 0 && k.ByLabel.Labels != "" {
+		return errors.New("--seq cannot be combined with --label")
 	}
 	if k.Dead && k.Removal.Everything {
 		return errors.New("--everything concerns jobs; leave it out with --dead")
 	}
-	return checkRemovalFilter(k.Filter)
+	return cmp.Or(checkRemovalFilter(k.Filter), k.ByLabel.check())
 }
 
 // Validate is called by the parser.
@@ -114,7 +117,17 @@ func (k *purgeCmd) Validate() error {
 	if (k.Dead || k.History) && k.Removal.Everything {
 		return errors.New("--everything concerns jobs; leave it out with --dead and --history")
 	}
-	return checkRemovalFilter(k.Filter)
+	if k.History && k.ByLabel.Labels != "" {
+		return errors.New(`records cannot be purged by label; "holdfast tenant erase" removes those of a tenant`)
+	}
+	return cmp.Or(checkRemovalFilter(k.Filter), k.ByLabel.check())
+}
+
+func (s *labelSelection) check() error {
+	if s.Tenant != "" && s.Labels == "" {
+		return errors.New(`--tenant needs --label; "holdfast job cancel --all" selects by tenant alone`)
+	}
+	return s.Scope.Check(s.Labels, s.Tenant)
 }
 
 // checkRemovalFilter also rejects an empty filter, so that an unset shell variable does not remove everything.

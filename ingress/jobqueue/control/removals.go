@@ -40,6 +40,9 @@ type Removals interface {
 	HolderOfID(id jobs.Name) uint64
 	// EraseTenant is one step of erasing the kept jobs of a tenant. The first and the last position are nil.
 	EraseTenant(tenant string, from []byte) (erased uint64, next []byte)
+	// EraseSelections is one step of erasing the labels that a tenant's removals have selected. The first and the last
+	// position are 0.
+	EraseSelections(tenant string, from uint64) (next uint64)
 }
 
 // removeStepJobs is the most jobs that a JOB.BULK removes in one commit.
@@ -68,7 +71,7 @@ func (q *Queue) prepareRemoval(req *jsapi.JobBulkRequest) *jsapi.Error {
 	if max(len(s.Task), len(s.Tenant)) > maxName || len(s.Filter) > record.MaxSubject {
 		return badRequest(`invalid "selection": its "task" and "tenant" have at most %d bytes`, maxName)
 	}
-	_, err := q.newSelector(&jsapi.JobListRequest{Filter: s.Filter})
+	_, err := q.newSelector(&jsapi.JobListRequest{Filter: s.Filter, Labels: s.Labels})
 	return err
 }
 

@@ -302,6 +302,20 @@ func TestASecondPassWaitsForOneLeaseAndNotForTheNextLeader(t *testing.T) {
 	})
 }
 
+func TestAnUndoOmitsOnlyTheJobsThatALaterCancelByLabelSelects(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.PublishJob("s.a", hdrLabels, order17)
+		n.PublishJob("s.a", hdrLabels, `{"order":"18"}`)
+		n.removeJobs(jsapi.BulkPurge, nil, nil)
+		n.PublishJob("s.a")
+		n.removeJobs(jsapi.BulkCancel, m{"labels": m{"order": "17"}}, m{"more": true})
+		n.WantJobs(3) // only a removal of the whole queue holds the deliveries
+		pass(11 * time.Second)
+		n.wantUndo(1, 1, "1 later_cancel")
+	})
+}
+
 func TestAnErasureLeavesNoLabel(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
@@ -312,7 +326,11 @@ func TestAnErasureLeavesNoLabel(t *testing.T) {
 		running := n.Fetch(2)
 		n.confirm(running[0], "", "")
 		n.confirm(running[1], "+TERM", "")
-		n.wantBulk(m{"action": "cancel", "seqs": []uint64{4}}, 1, 0)
+		for range 200 { // the removals take more than one step
+			n.wantBulk(m{"action": "purge", "seqs": []uint64{n.PublishJob("s.a").Seq}}, 1, 0)
+		}
+		selection := m{"tenant": "acme", "labels": m{"user": secret}}
+		n.wantBulk(m{"action": "cancel", "seqs": []uint64{4}, "removal": m{"selection": selection}}, 1, 0)
 		n.wantLabelRows(2, 2, 6)
 		n.eraseTenant("acme")
 		n.wantLabelRows(0, 0, 0)

@@ -51,11 +51,17 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 		}
 	case askPage:
 		hideQuestions(b.Asks)
+	case removalList:
+		for _, r := range b.Removals {
+			if r.Selection != nil && r.Selection.Labels != "" {
+				r.Selection = nil
+			}
+		}
 	case relatives:
 		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
 	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, tenantList, workflow,
-		removalList, jsapi.JobStatsResponse:
+		jsapi.JobStatsResponse:
 	default:
 		return nil, denied
 	}
