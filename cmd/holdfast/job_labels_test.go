@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 func TestJobsAreListedAndChangedByLabel(t *testing.T) {
@@ -69,4 +70,26 @@ func TestAQueueIsPurgedByLabel(t *testing.T) {
 	j.want(shell.ExitOK, "cancel Q --label order=17 -f", "Removed 1 job")
 	j.want(shell.ExitOK, "purge Q --dead --label order=17 -f", "Removed 1 dead letter")
 	j.wantSeqs("--state ready,dead", 5, 2)
+}
+
+func TestLabelsOutlastARestoreExceptThoseThatWereErased(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	endTwo := func(done, dead string) {
+		r.enqueue(done, `"seq":`, jsapi.HdrJobLabels, `{"order":"17"}`)
+		r.enqueue(dead, `"seq":`, jsapi.HdrJobLabels, `{"order":"17"}`)
+		r.end(done, "+ACK")
+		r.end(dead, "+TERM")
+	}
+	endTwo("old", "oldDead")
+	r.enqueue("waiting", `"seq":`, jsapi.HdrJobLabels, `{"order":"17"}`)
+	r.enqueue("erased", `"seq":`, jsapi.HdrJobLabels, `{"order":"17"}`, jsapi.HdrJobTenant, "acme")
+	r.wantCounts(2, 1)
+	file := r.backUp()
+	r.tenant("erase SHOP acme --force")
+	r.want(shell.ExitOK, "purge SHOP --force")
+	endTwo("later", "laterDead")
+	r.restore(shell.ExitOK, file+" --replace-empty", `Restored queue "SHOP"`)
+	r.wantCounts(1, 2)
+	r.wantOf("job", shell.ExitOK, "ls SHOP --label order=17 --state all --count-by state", "done 2", "dead 2", "ready 1", "5 jobs in all")
 }

@@ -15,6 +15,7 @@
 //	list.go             LIST, with its views in views.go and ended.go, and its conditions in selector.go
 //	search.go, bulk.go  SEARCH and BULK
 //	removals.go         the forms of BULK that cancel or purge, UNDO, and the view of removals
+//	labels.go           the selections by label; second_pass.go has the BULK that ends a cancel by label
 //	erase.go            ERASE, and the forms of SEARCH and BULK that erase; erase_marks.go remembers what they erase
 //	tenants.go          the view of tenants
 //	results.go          RESULTS; batch.go has the other uses of batches

@@ -218,6 +218,25 @@ func TestAChangeByLabelMustNameTheTenantsThatItReaches(t *testing.T) {
 	})
 }
 
+func TestACountByLabelHasALimit(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		for range jsapi.MaxCountedByLabel / 5000 {
+			n.Burst(5000, func(int) (string, string) { return "s.a", header(hdrLabels, order17) })
+		}
+		counts := jsapi.JobListRequest{View: jsapi.JobViewCounts, Labels: order17}
+		if page, _ := n.view(counts); page.Partial || page.Counts[jsapi.JobReady] != jsapi.MaxCountedByLabel {
+			t.Errorf("at the limit, the reply is %+v", page)
+		}
+		n.PublishJob("s.a", hdrLabels, order17)
+		if page, _ := n.view(counts); !page.Partial {
+			t.Errorf("beyond the limit, the reply is %+v", page)
+		}
+		n.WantError(n.sendJobCall("LIST", `{"view":"summary","labels":`+order17+`}`), jsapi.CodeBadRequest, "too many to count")
+	})
+}
+
 // cancelByLabel takes the first pass of a cancel of order 17, and sends the request for the second. meanwhile runs between
 // the search and the cancel.
 func (n *node) cancelByLabel(meanwhile func()) (stopping []uint64, inbox string) {
