@@ -26,6 +26,7 @@ const (
 	hdrKey         = "Holdfast-Key"
 	hdrMaxAttempts = "Holdfast-Max-Attempts"
 	hdrMaxDelay    = "Holdfast-Max-Delay"
+	hdrMessage     = "Holdfast-Message"
 	hdrOnFailure   = "Holdfast-On-Failure"
 	hdrParent      = "Holdfast-Parent"
 	hdrPosition    = "Holdfast-Position"

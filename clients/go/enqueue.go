@@ -22,6 +22,7 @@ type Request struct {
 	tenant          string // set by assignSubjects, which may remove it from the headers
 	headers         headers
 	onFailure       *Request // the template of the failure task
+	message         *carriedMessage
 	seq             uint64
 	queueID         string
 	duplicate       bool

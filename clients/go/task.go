@@ -201,6 +201,9 @@ func (t *Task[A, R]) prepareJob(c *Client, job *Request, args *A, options ...[]O
 	if len(job.Task) > maxName { // a worker still runs the stored jobs of such a task
 		job.err = invalidf("the task name %.100q has %d bytes; the limit is %d", job.Task, len(job.Task), maxName)
 	}
+	if job.message != nil && job.err == nil {
+		job.err = c.encodeMessage(job)
+	}
 	err := t.validate(args)
 	if err == nil {
 		job.Args, err = t.encodeArgs(c, job, args)

@@ -35,10 +35,11 @@ func NewTestClient(options ...ClientOption) *TestClient {
 	c := newClient(options)
 	m := &memory{
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
-		holds:   memoryHolds{},
-		limits:  map[string]memoryLimits{},
-		tenants: memoryTenants{},
-		options: map[taskName]headers{},
+		holds:    memoryHolds{},
+		limits:   map[string]memoryLimits{},
+		tenants:  memoryTenants{},
+		options:  map[taskName]headers{},
+		messages: map[messageName]uint64{},
 	}
 	c.backend = m
 	c.rejectsChanges = true
@@ -119,7 +120,8 @@ type memory struct {
 	batches map[batchName][]member
 
 	paused     map[string]bool
-	options    map[taskName]headers // of the tasks whose handlers it has been given
+	options    map[taskName]headers   // of the tasks whose handlers it has been given
+	messages   map[messageName]uint64 // the job that has got each
 	holds      memoryHolds
 	limits     map[string]memoryLimits
 	tenants    memoryTenants
@@ -191,6 +193,10 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, request := range jobs {
+		if m.client.optionsErr == nil && request.Header(hdrMessage) != "" {
+			request.err = m.storeMessage(request)
+			continue
+		}
 		request.err = cmp.Or(m.client.optionsErr, checkJobHeaders(request.headers), checkJobSize(request))
 		if request.err == nil {
 			m.storeJob(request)

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,11 +42,17 @@ func (w *memoryWorkflow) topics() (topics []string) {
 	return topics
 }
 
-// returnMessage makes the value of an entry the oldest message of its topic.
+// returnMessage makes the value of an entry, or the list of them, the oldest messages of its topic.
 func (w *memoryWorkflow) returnMessage(now time.Time, entry *journalEntry) {
-	w.arrivals++
-	event := waitEvent{Type: eventMessage, Name: entry.Topic, Seq: w.arrivals, Time: now.UnixMilli(), Value: entry.value}
-	w.inbox = slices.Insert(w.inbox, 0, event)
+	values := []json.RawMessage{entry.value}
+	if entry.All {
+		values, _ = decode[[]json.RawMessage](entry.value)
+	}
+	for _, value := range slices.Backward(values) {
+		w.arrivals++
+		event := waitEvent{Type: eventMessage, Name: entry.Topic, Seq: w.arrivals, Time: now.UnixMilli(), Value: value}
+		w.inbox = slices.Insert(w.inbox, 0, event)
+	}
 }
 
 // withdrawTimeout forgets the last call if it has timed out and would now get a message, and reports whether that is so.

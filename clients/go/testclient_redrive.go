@@ -298,7 +298,7 @@ func (q memoryQueue) reasonToSkip(job *memoryJob) string {
 	hasTakenID := func(later *memoryJob) bool {
 		return job.ID != "" && later.ID == job.ID && later.Tenant == job.Tenant && later.queue == job.queue
 	}
-	needsName := !job.finishes() || job.headers.get(hdrReplace) == ""
+	needsName := !job.isDigest && (!job.finishes() || job.headers.get(hdrReplace) == "")
 	nameTaken := needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil
 	mayUndo := func(other *memoryJob) bool {
 		return other.failureOf == job && (len(job.lines) > 0 || !other.ended() || other.hasLetter())

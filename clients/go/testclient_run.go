@@ -208,6 +208,12 @@ func (r *memoryRun) applyReply(sent *loop.Reply) string {
 	case "+WPI":
 		return ""
 	case "+ACK":
+		if job.isDigest && job.countUnread() != nil {
+			job.keepsWork = true
+			r.err = errors.New("unread messages: the job was enqueued with messages, but its handler is not a workflow")
+			r.failAttempt(attemptError{Reason: "term", Text: r.err.Error()}, "")
+			return ""
+		}
 		job.Result = []byte(text)
 		r.endJob(job, stateDone, "")
 		return ""

@@ -34,6 +34,7 @@ type memoryWorkflow struct {
 	cancelsChildren bool
 	alwaysFinishes  bool // it has the option OnReplace("finish")
 	hasBegun        bool // it has saved work in this round, which it finishes although it is replaced
+	isDigest        bool // an enqueue has carried a message to it
 	keepsWork       bool // its death starts no failure task
 	// ignoresMessages is true if the job has restarted for unread messages, and has received none since.
 	ignoresMessages bool
@@ -66,17 +67,23 @@ func (w *memoryWorkflow) storeInput(now time.Time, request *apiRequest) (duplica
 	if request.Topic != "" {
 		event.Type = eventMessage
 		event.Name = request.Topic
-		w.messageIDs[request.MessageID] = true
+		w.messageIDs[request.MessageID] = request.MessageID != ""
 	}
 	w.inbox = append(w.inbox, event)
 	return false
 }
 
 func (w *memoryWorkflow) removeInputs(signals []string, messages []messageRef) {
+	taken := map[string]int{} // how many of each topic's oldest messages
+	for _, message := range messages {
+		taken[message.Topic]++
+	}
 	w.inbox = slices.DeleteFunc(w.inbox, func(e waitEvent) bool {
-		isRemovedSignal := e.Type == eventSignal && slices.Contains(signals, e.Name)
-		return isRemovedSignal ||
-			slices.Contains(messages, messageRef{e.Name, e.Seq})
+		if e.Type == eventSignal {
+			return slices.Contains(signals, e.Name)
+		}
+		taken[e.Name]--
+		return taken[e.Name] >= 0
 	})
 }
 
@@ -149,6 +156,10 @@ func (m *memory) firstEvent(job *memoryJob, waits []waitSpec) []waitEvent {
 		case answer != nil:
 			events = append(events, *answer)
 			events[len(events)-1].Wait = w.Name
+		case i >= 0 && w.All:
+			if event, happened := job.listEvent(w, m.now.UnixMilli()); happened {
+				events = append(events, event)
+			}
 		case i >= 0 && (w.Until == 0 || job.inbox[i].Time <= w.Until):
 			events = append(events, job.inbox[i])
 			events[len(events)-1].Wait = w.Name
@@ -293,6 +304,9 @@ func (r *memoryRun) finishWorkflow(text string) string {
 	job := r.stored
 	head, result, _ := strings.Cut(text, "\n")
 	round, _ := decode[roundOptions]([]byte(head))
+	if job.isDigest {
+		round.OnUnread = "restart"
+	}
 	answer := unreadAnswer{Outcome: stateDone, Topics: job.countUnread()}
 	restarts := round.OnUnread != "" && !job.isSuperseded()
 	switch {

@@ -19,9 +19,9 @@ import (
 // NewWorkflow declares a task whose handler behaves as if it ran once, without interruption.
 //
 // The handler starts from the top in every run, and its durable calls return what they returned before: [Step], [Sleep],
-// [WaitFor], [Receive], [WaitForAny], [Ask] and [Map]. Each needs a name that is unique within the job. A call's error is
-// a [*StepFailedError], after which the handler may compensate, or it matches [ErrSuspended], and the handler must return
-// it. Deferred functions run at each suspension, so acquire resources inside steps.
+// [WaitFor], [Receive], [ReceiveAll], [WaitForAny], [Ask] and [Map]. Each needs a name that is unique within the job.
+// A call's error is a [*StepFailedError], after which the handler may compensate, or it matches [ErrSuspended], and the
+// handler must return it. Deferred functions run at each suspension, so acquire resources inside steps.
 //
 // Calls may run in several goroutines, and one suspension covers all their waits. Which of them ends first may differ
 // between runs; only [WaitForAny] saves the winner of a race. If the handler cancels the context of an unfinished call, as
@@ -430,7 +430,8 @@ func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, ch
 	if saved.State == "" || lacksDeadline { // a checkpoint's wait has no time
 		begun = c.queueEntry(wait, appendOptions{})
 	}
-	return c.awaitEvent(&openWait{waitSpec: waitSpec{Signals: wait.Signals, Topics: wait.Topics}, check: check}, begun)
+	spec := waitSpec{Signals: wait.Signals, Topics: wait.Topics, All: wait.All}
+	return c.awaitEvent(&openWait{waitSpec: spec, check: check}, begun)
 }
 
 // Restart starts a running job of the workflow again, with new arguments and without its saved steps and received signals.

@@ -116,7 +116,8 @@ func (e *engine) saveEscaped(err error) error {
 func (e *engine) returnMessages() error {
 	slices.SortFunc(e.unseen, func(a, b *savedCall) int { return b.order - a.order })
 	for _, c := range e.unseen {
-		if err := e.saveEntry(&journalEntry{Kind: kindForget, Name: c.Name, Topic: c.Topic, value: c.value}); err != nil {
+		entry := &journalEntry{Kind: kindForget, Name: c.Name, Topic: c.Topic, All: c.All, value: c.value}
+		if err := e.saveEntry(entry); err != nil {
 			return err
 		}
 	}

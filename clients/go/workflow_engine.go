@@ -249,14 +249,12 @@ func (e *engine) nextRound() roundOptions {
 	return round
 }
 
-// doneOptions returns the options of the +DONE that follows the handler's success.
-func (e *engine) doneOptions() (round roundOptions) {
-	if e.options.onUnread != "" {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		round = e.nextRound()
-		round.OnUnread = e.options.onUnread
-	}
+// doneOptions returns the options of the +DONE that follows the handler's success. The server may restart a digest unasked.
+func (e *engine) doneOptions() roundOptions {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	round := e.nextRound()
+	round.OnUnread = e.options.onUnread
 	return round
 }
 

@@ -300,7 +300,7 @@ func (e *engine) applyEvents(asked []*openWait, found *awaitAnswer) {
 	for n, event := range found.Events {
 		e.nextPoll = time.Time{} // the answer may have left events out
 		i := slices.IndexFunc(asked, func(w *openWait) bool { return w.endsWith(event) })
-		isLaterMessage := n > 0 && event.Type == eventMessage
+		isLaterMessage := n > 0 && (event.Type == eventMessage || event.Type == eventMessages)
 		if e.haltCause != nil || i < 0 || asked[i].closed || isLaterMessage {
 			return
 		}
@@ -314,6 +314,10 @@ func (e *engine) applyEvents(asked []*openWait, found *awaitAnswer) {
 
 // takeEvent is saveEvent with a warning in place of the error. It reports whether the event is the outcome of the wait.
 func (e *engine) takeEvent(w *openWait, event waitEvent) bool {
+	if event.Type == eventMessages {
+		e.saveList(w, event)
+		return true
+	}
 	err := e.saveEvent(w, event)
 	if err != nil {
 		e.warnf("the %s %q is quarantined, and step %q waits for another: %w", event.Type, event.Name, w.Name, err)
@@ -336,14 +340,8 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 	case w.kind != kindSleep:
 		entry.State = stepTimeout
 	}
-	var value bytes.Buffer
 	var err error
-	if !utf8.Valid(event.Value) {
-		err = errors.New("the value is not UTF-8")
-	} else if len(bytes.TrimSpace(event.Value)) > 0 {
-		err = cmp.Or(json.Compact(&value, event.Value), catchPanic(func() error { return w.check(event.Value) }))
-	}
-	entry.value = value.Bytes()
+	entry.value, err = w.compactValue(event.Value)
 	if err == nil {
 		w.outcome = e.queueEntry(entry, effects)
 		e.closeWait(w)
@@ -355,13 +353,30 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 	case eventAnswer:
 		effects.Asks = []askChange{{ID: w.Ask, State: askRejected, Accepts: w.accepts}}
 	}
-	entry.Kind = kindQuarantined
-	entry.State = ""
-	entry.Error = cutText(e.host.secrets().mask(err.Error()), maxShortError)
-	entry.value = json.RawMessage(toJSON(event.Value[:min(len(event.Value), maxQuarantined)]))
-	if queued := e.queueEntry(entry, effects); event.Type == eventAnswer { // the ask is announced before it waits again
+	queued := e.queueEntry(e.quarantined(*entry, event.Value, err), effects)
+	if event.Type == eventAnswer { // the ask is announced before it waits again
 		w.outcome = queued
 		e.closeWait(w)
 	}
 	return err
+}
+
+// compactValue returns a received value as one line, or why it does not decode.
+func (w *openWait) compactValue(raw []byte) (_ []byte, err error) {
+	var value bytes.Buffer
+	if !utf8.Valid(raw) {
+		err = errors.New("the value is not UTF-8")
+	} else if len(bytes.TrimSpace(raw)) > 0 {
+		err = cmp.Or(json.Compact(&value, raw), catchPanic(func() error { return w.check(raw) }))
+	}
+	return value.Bytes(), err
+}
+
+// quarantined returns the entry that keeps the start of an invalid value, given the outcome that a valid one would make.
+func (e *engine) quarantined(entry journalEntry, raw []byte, cause error) *journalEntry {
+	entry.Kind = kindQuarantined
+	entry.State = ""
+	entry.Error = cutText(e.host.secrets().mask(cause.Error()), maxShortError)
+	entry.value = json.RawMessage(toJSON(raw[:min(len(raw), maxQuarantined)]))
+	return &entry
 }

@@ -60,6 +60,8 @@ type journalEntry struct {
 	Names   []string `json:"names,omitempty"`
 	Error   string   `json:"error,omitempty"`
 
+	// All is set if the call takes a list of the messages of its topic.
+	All bool `json:"all,omitempty"`
 	// HeldSince is the server's time of a step's first hold.
 	HeldSince int64 `json:"held_since,omitempty"`
 	// AutoDone lets the server save the outcome of a waiting map whose children all succeed.
@@ -392,6 +394,7 @@ type waitSpec struct {
 	Until   int64    `json:"until,omitempty"`
 	Timeout *int64   `json:"timeout,omitempty"`
 	Retry   bool     `json:"retry,omitempty"`
+	All     bool     `json:"all,omitempty"`
 }
 
 type awaitAnswer struct {
@@ -400,11 +403,12 @@ type awaitAnswer struct {
 }
 
 const (
-	eventSignal  = "signal"
-	eventMessage = "message"
-	eventAnswer  = "answer"
-	eventBatch   = "batch"
-	eventTimeout = "timeout"
+	eventSignal   = "signal"
+	eventMessage  = "message"
+	eventMessages = "messages"
+	eventAnswer   = "answer"
+	eventBatch    = "batch"
+	eventTimeout  = "timeout"
 )
 
 type waitEvent struct {
@@ -412,4 +416,5 @@ type waitEvent struct {
 	Seq              uint64
 	Time             int64
 	Value            []byte
+	Values           [][]byte // the messages of a wait for all, from Seq on
 }

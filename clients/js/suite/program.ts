@@ -23,6 +23,7 @@ interface Options extends Pick<
   backoff_ms?: number;
   reuse_id?: boolean;
   run_on_failure?: boolean;
+  message?: EnqueueOptions["message"];
   debounce?: { name: string; delay_ms: number; max_ms?: number };
 }
 
@@ -242,6 +243,8 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
       const value = await job.receive(command.name, command.topic, command.ms);
       return { received: value !== undefined, value: value ?? null };
     }
+    case "receive_all":
+      return job.receiveAll(command.name, command.topic, command.ms);
     case "ask":
       return ask(job, command);
     case "wait_any":

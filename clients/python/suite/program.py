@@ -116,6 +116,8 @@ def to_options(given: Command | None) -> dict[str, Any]:
             options[name.removesuffix("_ms")] = value / 1000
         elif name == "at":
             options[name] = datetime.fromisoformat(value)
+        elif name == "message":
+            options[name] = value["topic"], value["value"]
         elif name == "debounce":
             options[name] = Debounce(value["name"], value["delay_ms"] / 1000, value.get("max_ms", 0) / 1000 or None)
         else:
@@ -216,6 +218,8 @@ def act(job: Job, action: Command) -> Any:
             return stored(jobs.enqueue_many([to_call(jobs, action["task"], action)])[0])
         case "receive":
             return received(job.receive(action["name"], action["topic"], wait_time(action), default=TIMED_OUT))
+        case "receive_all":
+            return job.receive_all(action["name"], action["topic"], action["ms"] / 1000)
         case "wait_any":
             event = job.wait_for_any(action["name"], **sources(action))
             return event and event._asdict()
@@ -266,6 +270,8 @@ async def aact(job: Job, action: Command) -> Any:
             return stored((await jobs.aenqueue_many([to_call(jobs, action["task"], action)]))[0])
         case "receive":
             return received(await job.areceive(action["name"], action["topic"], wait_time(action), default=TIMED_OUT))
+        case "receive_all":
+            return await job.areceive_all(action["name"], action["topic"], action["ms"] / 1000)
         case "wait_any":
             event = await job.await_for_any(action["name"], **sources(action))
             return event and event._asdict()

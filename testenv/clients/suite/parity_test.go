@@ -22,7 +22,7 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 		if b.inMemory {
 			env = []string{"TEST_CLIENT=1", "NATS_URL=not a URL"}
 		}
-		cases := slices.Concat(parityCases, outputCases, holdCases, workflowCases, lostResultCases)
+		cases := slices.Concat(parityCases, outputCases, holdCases, workflowCases, digestCases, lostResultCases)
 		if b.inMemory { // TestAsks and TestLargeValues run these on the server
 			cases = slices.Concat(cases, askCases, largeValueCases)
 		}

@@ -285,6 +285,12 @@ export class Job {
     return this.#run.durably("receive", (workflow) => workflow.receive(name, topic, timeout));
   }
 
+  /** Waits for `duration`, or until `topic` has 500 messages or 1 MiB, and takes up to that many, oldest first. */
+  receiveAll<Value = unknown>(name: string, topic: string, duration: Duration): Promise<Json<Value>[]>;
+  receiveAll(name: string, topic: string, duration: Duration): Promise<unknown> {
+    return this.#run.durably("receiveAll", (workflow) => workflow.receiveAll(name, topic, duration));
+  }
+
   /** Waits for the first of several signals and messages, and returns its signal's or topic's name. */
   waitForAny<Value = unknown>(
     name: string,

@@ -2,7 +2,7 @@ import { invalid } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import type { Warn } from "../runtime/log.js";
 import { type Labels, labelsHeader } from "./labels.js";
-import type { Headers } from "./wire.js";
+import { type Headers, toBase64 } from "./wire.js";
 
 /** The defaults for the jobs of a task. Each enqueue can override them. */
 export interface TaskOptions {
@@ -38,6 +38,11 @@ export interface EnqueueOptions extends TaskOptions {
   id?: string | undefined;
   /** Allows the `id` of a job that is dead or was cancelled. */
   reuseId?: boolean | undefined;
+  /**
+   * A message for `job.receiveAll`. The job with the name `unique` gets it, and is stored first if there is none.
+   * `id` then names the message instead of the job, and a repeat within a day is a duplicate.
+   */
+  message?: { topic: string; value: unknown } | undefined;
   /** The job runs no earlier than this. */
   at?: Date | undefined;
   /** The batches that the job joins. */
@@ -123,9 +128,10 @@ function batchList(header: string, names: readonly string[]): Headers {
   return names.length > 0 ? { [header]: names.join(",") } : {};
 }
 
-const HEADERS: {
-  [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOptions[Name]>, warn: Warn, others: Headers) => Headers;
-} = {
+type Encode = (value: unknown, what: string) => string;
+type ToHeaders<Value> = (value: Value, warn: Warn, others: Headers, encode?: Encode) => Headers;
+
+const HEADERS: { [Name in keyof EnqueueOptions]-?: ToHeaders<NonNullable<EnqueueOptions[Name]>> } = {
   id: (id) => ({ "Holdfast-Id": id }),
   reuseId: (reuse): Headers => (reuse ? { "Holdfast-Reuse-Id": "true" } : {}),
   key: (key) => ({ "Holdfast-Key": key }),
@@ -154,6 +160,13 @@ const HEADERS: {
     const spans = typeof backoff === "object" ? [backoff.base, backoff.max] : [backoff];
     return { "Holdfast-Backoff": spans.map((span) => toSpan(span, "backoff", warn)).join(",") };
   },
+  message(message, _warn, _others, encode) {
+    if (!encode) throw invalid("message is an option of an enqueue, not of a task");
+    checkOptions(message, ["topic", "value"]);
+    const { topic, value = null } = message;
+    if (typeof topic !== "string" || !/^\S+$/.test(topic)) throw invalid("message.topic must be a name without spaces");
+    return { "Holdfast-Message": `${topic} base64:${toBase64(encode(value, `the message for topic ${topic}`))}` };
+  },
   debounce(debounce, warn) {
     checkOptions(debounce, ["name", "delay", "maxWait"]);
     const { name, delay, maxWait } = debounce;
@@ -167,7 +180,7 @@ const HEADERS: {
 };
 
 /** Returns the headers for a job's options, on top of those of its task. */
-export function toHeaders(options: EnqueueOptions | undefined, warn: Warn, defaults?: Headers): Headers {
+export function toHeaders(options: EnqueueOptions | undefined, warn: Warn, defaults?: Headers, encode?: Encode): Headers {
   const headers = { ...defaults };
   if (!options) return headers;
   if (options.debounce && (options.unique ?? options.delay ?? options.at) !== undefined) {
@@ -177,7 +190,7 @@ export function toHeaders(options: EnqueueOptions | undefined, warn: Warn, defau
   for (const name of Object.keys(options) as (keyof EnqueueOptions)[]) {
     if (!Object.hasOwn(HEADERS, name)) throw unknownOption(name, Object.keys(HEADERS));
     const value = options[name] ?? undefined;
-    if (value !== undefined) Object.assign(headers, HEADERS[name](value as never, warn, headers));
+    if (value !== undefined) Object.assign(headers, HEADERS[name](value as never, warn, headers, encode));
   }
   return headers;
 }

@@ -1,9 +1,10 @@
 // The journal, signals, asks and mailbox of one job in the test client's server.
+import { parse, stringify } from "../codec/json.js";
 import { toBase64, toBytes, TOO_LARGE } from "../codec/wire.js";
 import type { Head } from "../workflow/history.js";
 import type { Effects, Wait, WaitEvent } from "../workflow/journal.js";
 import { FakeAsks, type FakeOutcome } from "./asks.js";
-import { isName } from "./rules.js";
+import { isName, MAX_LIST_BYTES } from "./rules.js";
 
 /** The server's limits, so that a test finds a workflow that exceeds them. */
 const MAX_ENTRIES = 10_000;
@@ -14,9 +15,10 @@ const MAX_VALUE = 4 << 20;
 const MAX_SIGNAL_BYTES = MAX_VALUE + (256 << 10);
 const MAX_MAILBOX_BYTES = 17 << 20;
 const MAX_EARLIER_TOPICS = 64;
+const MAX_LISTED = 500;
 
 /** A signal or message. Its value is in base64. */
-type Input = Required<Omit<WaitEvent, "wait">>;
+type Input = Required<Omit<WaitEvent, "wait" | "values">>;
 
 const sizeOf = (base64: string) => Math.floor(((base64.endsWith("=") ? base64.indexOf("=") : base64.length) * 3) / 4);
 const totalSize = (inputs: { value?: string }[]) => inputs.reduce((sum, { value = "" }) => sum + sizeOf(value), 0);
@@ -28,6 +30,22 @@ function parseEntry(entry: string): [Head, string] {
 
 const byArrival = (a: WaitEvent, b: WaitEvent) => a.time - b.time || (a.seq ?? Infinity) - (b.seq ?? Infinity) || 0;
 
+/** Returns the event of a wait for all messages, and adds those to `taken`. */
+function listEvent({ name: wait, until = Infinity }: Wait, messages: Input[], taken: Set<Input>): WaitEvent {
+  const values: string[] = [];
+  let size = 0;
+  const last = messages.find((message) => {
+    size += sizeOf(message.value);
+    if (size <= MAX_LIST_BYTES || values.length === 0) {
+      values.push(message.value);
+      taken.add(message);
+    }
+    return size >= MAX_LIST_BYTES || values.length === MAX_LISTED;
+  });
+  const { name, seq } = messages[0]!;
+  return { wait, type: "messages", name, seq, time: Math.min(until, last?.time ?? until), values };
+}
+
 /** Whether a replacement takes only the unique name of a job. */
 export const finishes = (job: { alwaysFinishes?: boolean; journal: FakeJournal }) =>
   job.alwaysFinishes ?? job.journal.hasBegun;
@@ -38,6 +56,8 @@ export class FakeJournal {
   ignoresMessages = false;
   /** The job has saved work in this round, which it finishes although it is replaced. */
   hasBegun = false;
+  /** An enqueue has carried a message to the job. */
+  isDigest = false;
   readonly asks = new FakeAsks();
   #bytes = 0;
   #inputs: Input[] = [];
@@ -61,12 +81,16 @@ export class FakeJournal {
     this.#bytes = bytes;
     if (take.length > 0) this.ignoresMessages = false;
     this.lines.push(...entries.map((entry) => `${now}\t${entry}\n`));
-    this.#inputs = this.#inputs.filter(({ type, name, seq }) =>
-      type === "signal" ? !discard.includes(name) : !take.some((taken) => taken.seq === seq),
-    );
-    for (const [{ kind, state, topic, auto_finish: marked }, value] of parsed) {
+    this.#inputs = this.#inputs.filter(({ type, name }) => type !== "signal" || !discard.includes(name));
+    for (const { topic } of take) {
+      const oldest = this.#inputs.findIndex(({ type, name }) => type === "message" && name === topic);
+      this.#inputs.splice(oldest, 1);
+    }
+    for (const [{ kind, state, topic, all, auto_finish: marked }, value] of parsed) {
       if (marked && state !== "retrying") this.hasBegun = true;
-      if (kind === "forget" && topic !== undefined) this.#returnMessage(topic, value, now);
+      if (kind !== "forget" || topic === undefined) continue;
+      const messages = all ? (parse(value) as unknown[]).map((message) => stringify(message)) : [value];
+      for (const message of messages.reverse()) this.#returnMessage(topic, message, now);
     }
     return undefined;
   }
@@ -160,7 +184,10 @@ export class FakeJournal {
   /** Returns each wait's earliest event, oldest first. The time of a timeout may be in the future. */
   events(waits: Wait[], batchEnd: (batch: string) => number): WaitEvent[] {
     const taken = new Set<Input>();
-    const first = ({ name: wait, signals, topics, ask, batch, until = Infinity }: Wait): WaitEvent => {
+    const first = (open: Wait): WaitEvent => {
+      const { name: wait, signals, topics, all, ask, batch, until = Infinity } = open;
+      const listed = all ? this.#messages().filter((it) => it.name === topics![0] && !taken.has(it)) : [];
+      if (listed.length > 0) return listEvent(open, listed, taken);
       if (ask) return { wait, type: "timeout", time: until, ...this.asks.answerTo(ask) };
       if (batch) return { wait, type: "batch", time: batchEnd(batch) };
       const input = this.#inputs.find(

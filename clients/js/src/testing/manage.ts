@@ -210,7 +210,8 @@ export class FakeManagement {
       queue === job.queue && headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
     const mayUndo = (failureJob: FakeJob) => job.journal.lines.length > 0 || !failureJob.end || this.#hasLetter(failureJob);
     if (this.store.jobs.some((other) => other.failed === job && mayUndo(other))) return "failure_task";
-    const holder = finishes(job) && "Holdfast-Replace" in job.headers ? undefined : this.#holderOfName(job);
+    const needsNoName = job.journal.isDigest || (finishes(job) && "Holdfast-Replace" in job.headers);
+    const holder = needsNoName ? undefined : this.#holderOfName(job);
     return (holder ?? (id && this.store.jobs.slice(job.seq).some(hasId))) ? "duplicate" : undefined;
   }
 }

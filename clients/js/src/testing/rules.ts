@@ -1,7 +1,7 @@
 // The server's checks of a job, for the test client. The shared suite compares the two.
 import { checkLabels, type Labels, labelsHeader, labelsOf } from "../codec/labels.js";
 import { isAmbiguous, parseDuration, toMillis } from "../codec/options.js";
-import { encodeHeaders, type Headers, toBytes } from "../codec/wire.js";
+import { encodeHeaders, fromBase64, type Headers, toBase64, toBytes } from "../codec/wire.js";
 import { messageOf } from "../errors.js";
 
 const MAX_DELAY = 366 * 86_400_000;
@@ -9,6 +9,7 @@ const MAX_JOB = 4 << 20;
 const MAX_ESCAPED_JOB = 11 << 19; // with its backslashes
 const BACKSLASH = 0x5c;
 const MAX_HEADERS = 64_511;
+export const MAX_LIST_BYTES = 1 << 20;
 
 const fitsJob = (payload: Uint8Array) =>
   payload.length <= MAX_JOB ||
@@ -75,6 +76,31 @@ for (const name of ["replace", "reuse-id", "on-failure", "parent", "position", "
 }
 
 const NEEDS: Headers = { "Holdfast-Reuse-Id": "Holdfast-Id", "Holdfast-On-Failure": "Holdfast-After" };
+
+/** The message of an enqueue. Its value is in base64. */
+export interface Carried {
+  topic: string;
+  value: string;
+  id: string | undefined;
+}
+
+/** Removes the message of an enqueue from its headers, with its ID. It returns that message, or why it is rejected. */
+export function cutMessage(headers: Headers): Carried | string | undefined {
+  const { "Holdfast-Message": text, "Holdfast-Id": id } = headers;
+  if (text === undefined) return undefined;
+  delete headers["Holdfast-Message"];
+  delete headers["Holdfast-Id"];
+  const [, topic = "", encoded, given = ""] = /^(\S*) (base64:)?(.*)/s.exec(text) ?? [];
+  const value = encoded ? given : toBase64(given);
+  const other = Object.keys(headers).find((name) =>
+    /^(Holdfast-(Replace|Reuse-Id|Batch|After|Parent)|Nats-TTL)$/.test(name),
+  );
+  if (other) return `Holdfast-Message cannot be combined with ${other}: remove one of them`;
+  if (!headers["Holdfast-Unique"])
+    return "Holdfast-Message needs Holdfast-Unique, which names the job that gets the message";
+  if (isName(topic) && toBytes(fromBase64(value)).length <= MAX_LIST_BYTES) return { topic, value, id };
+  return "invalid Holdfast-Message: use a topic of 1 to 255 bytes, and a value of up to 1 MiB";
+}
 
 /** Returns why the server would reject a job, whatever its queue holds. */
 export function checkJob(headers: Headers, payload: string): string | undefined {

@@ -29,7 +29,7 @@ import { FakeJournal, finishes } from "./journal.js";
 import { FakeManagement } from "./manage.js";
 import { FakeOutput, type OutputRequest } from "./output.js";
 import { descendants } from "./redrive.js";
-import { BatchRules, checkJob, inheritLabels } from "./rules.js";
+import { BatchRules, type Carried, checkJob, cutMessage, inheritLabels } from "./rules.js";
 import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
 
 /** Ends a test whose job snoozes for ever. */
@@ -417,10 +417,16 @@ export class FakeServer implements Transport, Leases {
     for (let i = 0; i < fields.length; i += 2) {
       const headers = wire.decodeHeaders(fields[i]!);
       const parent = this.#parent(headers);
+      const message = cutMessage(headers);
       const problem = parent?.end
         ? "the parent has ended: lease lost"
         : (checkJob(headers, fields[i + 1]!) ?? inheritLabels(headers, parent?.headers));
-      receipts.push(problem ? { problem } : this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
+      if (typeof message === "string") receipts.push({ problem: message });
+      else if (problem) receipts.push({ problem });
+      else {
+        const job = this.#create(queue, subject, headers, fields[i + 1]!);
+        receipts.push(message ? this.#storeMessage(job, message) : this.#store(job));
+      }
     }
     return {
       seqs: receipts.map(({ seq }) => seq),
@@ -499,6 +505,23 @@ export class FakeServer implements Transport, Leases {
     this.#open.add(job);
     this.#management.tenants.add(job);
     return { seq: job.seq, duplicate: false };
+  }
+
+  /** Gives a message to the job that has the unique name of a new one, or else to that. */
+  #storeMessage(job: FakeJob, message: Carried): Admission {
+    const earlier = this.#sharing(job, `message ${job.task} ${job.headers["Holdfast-Unique"]}`, message.id);
+    if (earlier[0]) return { seq: earlier[0].seq, duplicate: true };
+    const stored = this.#store(job);
+    if (stored.seq === undefined) return stored;
+    const digest = this.jobs[stored.seq - 1]!;
+    const problem =
+      digest.expires < Infinity
+        ? `job ${digest.seq}, which has the unique name, would expire by its Nats-TTL, and drop its messages`
+        : digest.journal.send(message, this.now).refused;
+    if (problem) return { problem };
+    digest.journal.isDigest = digest.alwaysFinishes = true;
+    earlier.push(digest);
+    return { seq: digest.seq, duplicate: false };
   }
 
   #replace(job: FakeJob): void {
@@ -817,8 +840,9 @@ export class FakeServer implements Transport, Leases {
       result = tooLarge(result);
       job.queue.log.write("warn", `${nameOf(job)} ${describeLostResult(result)}`);
     }
-    const topics = options && !job.end ? job.journal.unread() : undefined;
-    const restarts = options?.on_unread && !isSuperseded(job);
+    const topics = (options ?? job.journal.isDigest) && !job.end ? job.journal.unread() : undefined;
+    if (topics && !options) return die("unread messages: the job was enqueued with messages, but is not a workflow");
+    const restarts = options && (options.on_unread ?? job.journal.isDigest) && !isSuperseded(job);
     const isLastRun = job.replaced && !finishes(job);
     if (topics && !restarts && !isLastRun && job.journal.withdrawTimeout(this.now)) return undefined;
     if (topics && restarts && !job.journal.ignoresMessages) {

@@ -42,6 +42,7 @@ export class Definition implements TaskDefinition {
   readonly values: Values;
   handler: ((args: unknown, job: JobView) => unknown) | undefined;
   readonly #nameSize: number;
+  readonly #encodeMessage = (value: unknown, what: string) => this.values.encodeInput(value, what);
 
   constructor(
     readonly queue: QueueState,
@@ -93,7 +94,7 @@ export class Definition implements TaskDefinition {
     if (this.#nameSize > MAX_NAME)
       throw invalid(`the task name has ${this.#nameSize} bytes; shorten it to at most ${MAX_NAME}`);
     const payload = this.values.encodeInput(args, this.what, replayed);
-    const headers = toHeaders(options, this.queue.log.once, this.defaults);
+    const headers = toHeaders(options, this.queue.log.once, this.defaults, this.#encodeMessage);
     const draft = { queue: this.queue.name, task: this.name, args, headers, payload };
     // The schema checks what a worker will decode, in which a Date has become a string.
     return this.schema ? validate(this.schema, fromJson(payload, this.what), this.what).then(() => draft) : draft;

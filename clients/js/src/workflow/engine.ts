@@ -439,8 +439,8 @@ export class Engine {
 
   /** Puts the messages back that were taken for calls which have never returned. The oldest one must be last. */
   #returnMessages(): void {
-    for (const { name, topic, value } of [...this.#ready].reverse()) {
-      if (topic !== undefined) this.save({ head: { kind: "forget", name, topic }, value });
+    for (const { name, topic, all, value } of [...this.#ready].reverse()) {
+      if (topic !== undefined) this.save({ head: { kind: "forget", name, topic, all }, value });
     }
   }
 

@@ -31,6 +31,8 @@ export interface Head {
   topic?: string;
   signals?: readonly string[];
   topics?: readonly string[];
+  /** The call takes a list of the messages of its topic. */
+  all?: true;
   batch?: string;
   count?: number;
   failed?: number;

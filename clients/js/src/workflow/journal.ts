@@ -44,6 +44,7 @@ export interface Wait {
   name: string;
   signals?: readonly string[];
   topics?: readonly string[];
+  all?: true;
   ask?: string;
   batch?: string;
   until?: number;
@@ -53,11 +54,13 @@ export interface Wait {
 
 export interface WaitEvent {
   wait: string;
-  type: "signal" | "message" | "answer" | "batch" | "timeout";
+  type: "signal" | "message" | "messages" | "answer" | "batch" | "timeout";
   name?: string;
   seq?: number;
   time: number;
   value?: string;
+  /** The messages of a wait for all, from `seq` on. */
+  values?: string[];
 }
 
 export const parseEvents = (answer: string) =>

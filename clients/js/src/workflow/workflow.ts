@@ -75,6 +75,11 @@ function readWait({ name, kind, state, signal, topic, value: json }: Saved): unk
   return kind === "any" ? { name: signal ?? topic, value } : value;
 }
 
+function readList(saved: Saved): unknown {
+  if (saved.state === "done" && !saved.all) throw new Error("receive and receiveAll cannot share a name");
+  return readWait(saved) ?? [];
+}
+
 function checkNames(what: string, names: readonly string[] = []): void {
   if (Array.isArray(names) && names.every((name) => typeof name === "string" && /^[^\s\p{Cc}]+$/u.test(name))) return;
   throw new TypeError(`${what} must be a list of names without spaces or control characters, not ${JSON.stringify(names)}`);
@@ -125,10 +130,10 @@ export class Workflow {
     return this.journal.replaying && this.journal.length === this.#initialLength && !this.#engine.ended;
   }
 
-  /** Returns the options of the `+DONE` that follows the handler's success. */
+  /** Returns the options of the `+DONE` that follows the handler's success. The server may restart a digest unasked. */
   doneOptions(): object {
-    const { onUnread } = this.definition.workflowOptions;
-    return onUnread ? { on_unread: onUnread, ...this.#nextRound() } : {};
+    const { signals, version } = this.#nextRound();
+    return { on_unread: this.definition.workflowOptions.onUnread, signals: signals[0] && signals, version };
   }
 
   /** Reacts to a change of the host's `stopped` or `draining`. */
@@ -226,6 +231,10 @@ export class Workflow {
     return this.#wait("receive", name, { topics: [topic], timeout });
   }
 
+  receiveAll(name: string, topic: string, duration: Duration): Promise<unknown> {
+    return this.#wait("receive", name, { topics: [topic], timeout: duration ?? NaN }, true);
+  }
+
   waitForAny(name: string, options: WaitOptions): Promise<unknown> {
     return this.#wait("any", name, options);
   }
@@ -259,7 +268,7 @@ export class Workflow {
   }
 
   /** Returns the options of a restart. */
-  #nextRound(): object {
+  #nextRound(): { signals: string[]; version: number | undefined } {
     const consumed = new Set(this.journal.history.outcomes().flatMap(({ signal }) => signal ?? []));
     return { signals: [...consumed], version: this.definition.workflowOptions.version || undefined };
   }
@@ -528,7 +537,7 @@ export class Workflow {
     return orAbort(() => readStep(this.journal.history.calls.get(name)!));
   }
 
-  #wait(kind: Kind, given: string, options: WaitOptions): Promise<unknown> {
+  #wait(kind: Kind, given: string, options: WaitOptions, all?: true): Promise<unknown> {
     const name = this.#qualify(given);
     const begin = (saved: Saved | undefined) => {
       checkOptions(options, ["signals", "topics", "timeout"]);
@@ -537,18 +546,42 @@ export class Workflow {
       checkNames("topics", topics);
       if (!signals?.length && !topics?.length && timeout === undefined)
         throw new Error("it needs a signal, topic or timeout");
-      if (saved?.state === "waiting") return this.#listen(kind, { name, signals, topics });
+      if (saved?.state === "waiting") return this.#listen(kind, { name, signals, topics, all });
       const ms = saved ? 0 : timeout === undefined ? undefined : toMillis(orNow(timeout), "its time", this.#warn);
-      this.#listen(kind, { name, signals, topics, timeout: ms }, { kind, name, state: "waiting", ms, signals, topics });
+      const sources = { signals, topics, all };
+      this.#listen(kind, { name, ...sources, timeout: ms }, { kind, name, state: "waiting", ms, ...sources });
     };
     if (!options?.topics?.length) return this.#call(kind, name, readWait, begin);
-    const promise = this.#open(kind, name, readWait, begin);
+    const promise = this.#open(kind, name, all ? readList : readWait, begin);
     this.#engine.watchReceive(name, promise);
     return promise;
   }
 
   #listen(kind: Kind, wait: Wait, head?: Head): void {
-    this.#engine.wait({ wait, head, ended: (event) => [this.#toEntry(kind, wait, event)] });
+    const ended = (event: WaitEvent) => (event.values ? this.#toList(event) : [this.#toEntry(kind, wait, event)]);
+    this.#engine.wait({ wait, head, ended });
+  }
+
+  /** Returns the valid messages as one outcome. Its append also takes the quarantined ones, to keep the order of the takes. */
+  #toList({ wait: name, name: topic = "", seq = 0, values = [] }: WaitEvent): Entry[] {
+    const quarantined: Entry[] = [];
+    const valid = values.flatMap((value) => {
+      try {
+        return decodeInput(value) || "null";
+      } catch (error) {
+        quarantined.push(this.#quarantine("message", { name, topic }, value, error));
+        return [];
+      }
+    });
+    const head: Head = { kind: "receive", name, state: "done", topic, all: true };
+    const take = values.map((_, index) => ({ topic, seq: seq + index }));
+    return [...quarantined, { head, value: `[${valid.join(",")}]`, effects: { take } }];
+  }
+
+  #quarantine(type: string, origin: Omit<Head, "kind">, value: string, error: unknown): Entry {
+    const source = origin.signal ?? origin.topic;
+    this.host.warn(`a ${type} for "${source}" is not JSON, and is quarantined in its job's timeline; send it again`);
+    return quarantine(origin, value, this.host.errorFields.mask(messageOf(error)));
   }
 
   /** Returns the outcome of a wait. A value that does not decode is quarantined instead, and the wait continues. */
@@ -560,9 +593,8 @@ export class Workflow {
     try {
       return { head: { kind, name, state: "done", ...origin }, value: decodeInput(value), effects };
     } catch (error) {
-      this.host.warn(`a ${type} for "${source}" is not JSON, and is quarantined in its job's timeline; send it again`);
+      const entry = this.#quarantine(type, { name, ...origin }, value, error);
       this.#listen(kind, wait);
-      const entry = quarantine({ name, ...origin }, value, this.host.errorFields.mask(messageOf(error)));
       return { ...entry, effects: effects ?? { discard: [source] } };
     }
   }

@@ -6,7 +6,7 @@ import inspect
 import secrets
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Literal, NoReturn, cast, overload
 
@@ -232,6 +232,22 @@ class Job(Run):
     ) -> Any:
         """Like `receive`, for an `async def` handler. As the loser of `asyncio.wait`, it takes no message."""
         return await self._acall(self._wait("receive", name, timeout, {}, {topic: type}, default))
+
+    @overload
+    def receive_all[T](self, name: str, topic: str, duration: Duration, *, type: type[T]) -> list[T]: ...
+    @overload
+    def receive_all(self, name: str, topic: str, duration: Duration, *, type: Any = Any) -> list[Any]: ...
+    def receive_all(self, name: str, topic: str, duration: Duration, *, type: Any = Any) -> list[Any]:
+        """Wait for `duration`, or until a topic has 500 messages or 1 MiB, and take up to that many, oldest first."""
+        return cast(list[Any], self._call("areceive_all", self._wait_for_all(name, topic, duration, type)))
+
+    @overload
+    async def areceive_all[T](self, name: str, topic: str, duration: Duration, *, type: type[T]) -> list[T]: ...
+    @overload
+    async def areceive_all(self, name: str, topic: str, duration: Duration, *, type: Any = Any) -> list[Any]: ...
+    async def areceive_all(self, name: str, topic: str, duration: Duration, *, type: Any = Any) -> list[Any]:
+        """Like `receive_all`, for an `async def` handler."""
+        return cast(list[Any], await self._acall(self._wait_for_all(name, topic, duration, type)))
 
     def wait_for_any(
         self, name: str, *, signals: Sources = (), topics: Sources = (), timeout: Duration | None = None
@@ -480,6 +496,9 @@ class Job(Run):
         if not wait.sources():
             raise self._misuse(f"{name!r} needs at least one signal or topic")
         return wait
+
+    def _wait_for_all(self, name: str, topic: str, duration: Duration, kind: Any) -> Wait:
+        return replace(self._wait("receive", name, duration, {}, {topic: kind}, []), all=True)
 
     def _types(self, sources: Sources) -> Mapping[str, Any]:
         if isinstance(sources, str):

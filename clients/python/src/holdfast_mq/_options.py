@@ -1,10 +1,13 @@
 """The options of a job, and the headers that they become."""
 
+import base64
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, TypedDict
 
+from . import _codec
+from ._codec._changes import Guard
 from ._transport._labels import LABELS, encode_labels
 from ._transport._wire import Duration, duration, encode_headers, or_now
 from ._workflow._workflow_options import WorkflowOptions
@@ -45,6 +48,11 @@ class Options(TypedDict, total=False):
     """Jobs with the same key run one at a time, in order."""
     unique: str | None
     """Another enqueue of the task with this name stores nothing while the job waits or runs."""
+    message: tuple[str, Any] | None
+    """A topic and a value for `Job.receive_all`. The job with the name `unique` gets it, and is stored first if needed.
+
+    `id` then names the message instead of the job, and a repeat within a day stores nothing.
+    """
     debounce: Debounce | None
     tenant: str | None
     """Tenants share the workers fairly, and each has its own IDs, keys and unique names."""
@@ -112,7 +120,18 @@ _HEADERS: dict[str, tuple[str, Callable[[Any], str | None]]] = {
 }
 
 
-def to_headers(options: Mapping[str, Any]) -> dict[str, str]:
+def _message(message: object, guard: Guard | None) -> str:
+    match message:
+        case (str(topic), value) if topic.split() == [topic]:
+            what = f"the value of the message to {topic!r}"
+            try:
+                return f"{topic} base64:{base64.b64encode(_codec.encode_signal(value, guard, what)).decode()}"
+            except ValueError as error:
+                raise InvalidError(f"{what} is not JSON that restores it: {error}") from None
+    raise InvalidError('message: expected a topic without spaces and a value, such as ("alerts", event)')
+
+
+def to_headers(options: Mapping[str, Any], guard: Guard | None = None) -> dict[str, str]:
     headers = dict(options.get("headers") or {})
     for option, value in options.items():
         if option in WorkflowOptions.__annotations__:
@@ -126,6 +145,8 @@ def to_headers(options: Mapping[str, Any]) -> dict[str, str]:
                     headers[header] = text
             except InvalidError as error:
                 raise InvalidError(f"{option}: {error}") from None
+    if (message := options.get("message")) is not None:
+        headers["Holdfast-Message"] = _message(message, guard)
     if debounce := options.get("debounce"):
         if any(options.get(other) is not None for other in ("unique", "delay", "at")):
             raise InvalidError("debounce sets the unique name and the delay, so it excludes unique, delay and at")

@@ -69,7 +69,7 @@ class Task(Handler, Generic[P, R_co]):  # noqa: UP046 (the variance is part of t
         task._options = {**self._options, **replaced, **options}
         if (labels := options.get("labels")) is not None:  # the copy keeps later changes of the mapping out
             task._options["labels"] = {**(self._options.get("labels") or {}), **check_labels(labels)}
-        task._headers = to_headers(task._options)
+        task._headers = to_headers(task._options, self._signature.guard)
         return task
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]:

@@ -33,6 +33,12 @@ type options struct {
 	Batches, After          []string
 	Labels                  holdfast.Labels
 	Debounce                *debounce
+	Message                 *message
+}
+
+type message struct {
+	Topic string
+	Value json.RawMessage
 }
 
 type debounce struct {
@@ -59,6 +65,7 @@ func (o *options) list() []holdfast.Option {
 	add(&list, o.Timeout, func(m millis) holdfast.Option { return holdfast.Timeout(m.duration()) })
 	add(&list, o.TTL, func(m millis) holdfast.Option { return holdfast.TTL(m.duration()) })
 	add(&list, o.Backoff, func(m millis) holdfast.Option { return holdfast.Backoff(m.duration(), 0) })
+	add(&list, o.Message, func(m message) holdfast.Option { return holdfast.Message(m.Topic, m.Value) })
 	add(&list, o.Debounce, func(d debounce) holdfast.Option {
 		return holdfast.Debounce(d.Name, d.Delay.duration(), d.Max.duration())
 	})

@@ -327,6 +327,9 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep remoteF
 	case "receive":
 		value, received, err := holdfast.Receive[json.RawMessage](ctx, job, c.Name, c.Topic, c.MS.duration())
 		return object{"received": received, "value": value}, err
+	case "receive_all":
+		values, err := holdfast.ReceiveAll[json.RawMessage](ctx, job, c.Name, c.Topic, c.MS.duration())
+		return append([]json.RawMessage{}, values...), err
 	case "wait_any":
 		event, received, err := holdfast.WaitForAny[json.RawMessage](ctx, job, c.Name, c.Of, c.MS.duration())
 		if !received {

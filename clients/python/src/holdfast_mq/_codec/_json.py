@@ -136,6 +136,23 @@ def loads(data: bytes) -> Any:
         raise ValueError("the JSON is nested too deeply") from None
 
 
+def split_list(data: bytes) -> list[bytes]:
+    """Return the JSON of each item of an array, with the white space that may mark it, or raise ValueError."""
+    text, items, start = data.decode().strip(), [], 1
+    while start < len(text) - 1:
+        _, end = _decoder.raw_decode(text, _skip_space(text, start))
+        end = _skip_space(text, end)
+        items.append(text[start:end].encode())
+        start = end + 1
+    return items
+
+
+def _skip_space(text: str, index: int) -> int:
+    while text[index : index + 1].isspace():
+        index += 1
+    return index
+
+
 def parse_time(text: str) -> datetime:
     """Read RFC 3339, which allows a lowercase "z"."""
     return datetime.fromisoformat(text.upper())

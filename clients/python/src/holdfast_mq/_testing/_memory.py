@@ -32,7 +32,7 @@ from ._memory_journal import MAX_VALUE, MemoryJournal, is_timer
 from ._memory_manage import VERBS, MemoryManagement
 from ._memory_output import MemoryOutput
 from ._memory_redrive import MemoryRedrive
-from ._memory_rules import BatchRules, IdTaken, Rejection, check_job, inherit_labels
+from ._memory_rules import BatchRules, IdTaken, Rejection, check_job, cut_message, inherit_labels
 from ._memory_schedules import MemorySchedules
 
 _NOT_IN_UNREAD_LETTER = re.compile(
@@ -225,14 +225,32 @@ class Memory(Connection):
         seqs, duplicates, errors = [0] * (len(fields) // 2), [], []
         for i, (headers, payload) in enumerate(zip(map(_wire.decode_headers, fields[::2]), fields[1::2], strict=True)):
             try:
+                message = cut_message(headers)
                 check_job(headers, payload)
-                job, duplicate = self._store(subject, headers, payload)
+                if message:
+                    job, duplicate = self._store_message(subject, headers, payload, message)
+                else:
+                    job, duplicate = self._store(subject, headers, payload)
             except Rejection as rejection:
                 errors.append({"index": i, **rejection.to_json()})
             else:
                 seqs[i] = job.seq
                 duplicates += [i] * duplicate
         return {"seqs": seqs, "duplicates": duplicates, "errors": errors}
+
+    def _store_message(
+        self, subject: str, headers: dict[str, str], payload: bytes, message: dict[str, str]
+    ) -> tuple[Record, bool]:
+        key = "message", subject, headers.get("Holdfast-Tenant", ""), headers["Holdfast-Unique"], message["id"]
+        if message["id"] and key in self._named:
+            return self._named[key], True
+        job, _ = self._store(subject, headers, payload)
+        if job.expires < math.inf:
+            raise Rejection(f"job {job.seq}, which has the unique name, would expire by its Nats-TTL, and drop its messages")
+        job.journal.receive(message, self.now)
+        job.journal.is_digest = job.always_finishes = True
+        self._named[key] = job
+        return job, False
 
     def handler(self, job: Record) -> Handler | None:
         queue, _, name = job.subject.partition(".")
@@ -358,7 +376,10 @@ class Memory(Connection):
             job.headers["Holdfast-Progress"] = lease.progress
         if verb == b"+DONE":
             return self._finish_workflow(job, json.loads(success.partition(b" ")[2]), result)
-        if verb == b"+ACK":
+        if verb == b"+ACK" and job.journal.is_digest and job.journal.unread:
+            job.errors.append("unread messages: the job was enqueued with messages, but its handler is not a workflow")
+            self._fail(job, "term", None, keeps_work=True)
+        elif verb == b"+ACK":
             job.result = result
             self._end(job, "done")
         elif verb in (b"-NAK", b"+TERM"):
@@ -379,7 +400,7 @@ class Memory(Connection):
 
     def _finish_workflow(self, job: Record, options: dict[str, Any], result: bytes) -> bytes:
         outcome, topics = "done", job.journal.count_unread()
-        restarts = "on_unread" in options and not self._is_superseded(job)
+        restarts = ("on_unread" in options or job.journal.is_digest) and not self._is_superseded(job)
         if topics and not restarts and not job.in_last_run and job.journal.withdraw_timeout(self.now):
             job.state, outcome = "ready", "restarted"
         elif not topics or not restarts:
@@ -414,7 +435,7 @@ class Memory(Connection):
         return job.journal.has_begun and not job.always_finishes and self._named.get((*unique, job.subject)) is not job
 
     def _restart(self, job: Record, options: dict[str, Any], payload: bytes) -> None:
-        job.journal.restart(options["signals"], self.now)
+        job.journal.restart(options.get("signals", []), self.now)
         job.output.restarted = True
         job.held = []
         job.state, job.failures, job.payload = "ready", 0, payload
@@ -734,7 +755,8 @@ class Memory(Connection):
     def _names_to_claim(self, job: Record) -> list[tuple[str, ...]]:
         """Return the ID and the unique name that a job takes when it is redriven."""
         unique = job.scoped("Holdfast-Unique")
-        if unique and job.finishes and "Holdfast-Replace" in job.headers and not self._named[(*unique, job.subject)].ended:
+        needs_no_name = job.journal.is_digest or (job.finishes and "Holdfast-Replace" in job.headers)
+        if unique and needs_no_name and not self._named[(*unique, job.subject)].ended:
             unique = None  # it runs beside its replacement
         return [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
 

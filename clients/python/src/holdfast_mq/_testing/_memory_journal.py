@@ -8,9 +8,10 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
+from .._codec._json import split_list
 from .._workflow._journal import dump
 from ._memory_asks import MemoryAsks
-from ._memory_rules import Input, Rejection, is_name
+from ._memory_rules import MAX_LIST_BYTES, Input, Rejection, is_name
 
 MAX_ENTRIES = 10_000
 MAX_BYTES = 32 << 20
@@ -22,10 +23,25 @@ MAX_VALUE = 4 << 20
 MAX_SIGNAL_BYTES = (4 << 20) + (256 << 10)
 MAX_UNREAD_BYTES = 17 << 20
 MAX_EARLIER_TOPICS = 64
+MAX_LISTED = 500
 
 
 def is_timer(wait: dict[str, Any]) -> bool:
     return wait.keys().isdisjoint(("signals", "topics", "ask", "batch"))
+
+
+def _list_event(messages: list[Input], until: float, unread: dict[int, Input]) -> dict[str, Any]:
+    """Return the event of a wait for all messages, and remove those from `unread`."""
+    values: list[str] = []
+    size = 0
+    for message in messages:
+        size += len(message.value)
+        if size <= MAX_LIST_BYTES or not values:
+            values.append(base64.b64encode(unread.pop(message.seq).value).decode())
+        if size >= MAX_LIST_BYTES or len(values) == MAX_LISTED:
+            until = min(until, message.time)
+            break
+    return {"type": "messages", "name": messages[0].name, "seq": messages[0].seq, "time": until, "values": values}
 
 
 class MemoryJournal:
@@ -39,6 +55,8 @@ class MemoryJournal:
         """Whether the job has restarted for unread messages, and has taken none since."""
         self.has_begun = False
         """Whether the job has saved work in this round, which it finishes although it is replaced."""
+        self.is_digest = False
+        """Whether an enqueue has carried a message to the job."""
         self._message_ids: set[str] = set()
         self._seqs = itertools.count(1)
 
@@ -54,7 +72,7 @@ class MemoryJournal:
             return error
         self.lines += [b"%d\t%b\n" % (now, entry) for entry in entries]
         for message in options.get("take", ()):
-            del self.unread[message["seq"]]
+            del self.unread[min(m for m in self.unread.values() if m.name == message["topic"]).seq]
             self.ignores_messages = False
         for name in options.get("discard", ()):
             self.signals.pop(name, None)
@@ -63,7 +81,8 @@ class MemoryJournal:
             head = json.loads(text)
             self.has_begun |= "auto_finish" in head and head["state"] != "retrying"
             if head["kind"] == "forget" and "topic" in head:
-                self._return_message(head["topic"], value, now)
+                for message in reversed(split_list(value) if "all" in head else [value]):
+                    self._return_message(head["topic"], message, now)
         return b""
 
     def _return_message(self, topic: str, value: bytes, now: int) -> None:
@@ -140,7 +159,7 @@ class MemoryJournal:
             problem = "a job may have 1000 unread messages of up to 4 MiB, and 17 MiB in all"
             raise Rejection(f"{problem}; send a reference, or let it receive some")
         else:
-            self._message_ids.add(request["message_id"])
+            self._message_ids.update(filter(None, [request.get("message_id")]))
             self.unread[seq] = Input(now, seq, "message", request["topic"], value)
         return {}
 
@@ -172,6 +191,8 @@ class MemoryJournal:
             inputs += [message for message in unread.values() if message.name in wait.get("topics", ())]
             if "batch" in wait:
                 event = {"type": "batch", "time": batch_end(wait["batch"])}
+            elif "all" in wait and inputs:
+                event = _list_event(sorted(inputs), wait["until"], unread)
             elif answer := self.asks.answer_of(wait.get("ask", "")):
                 event = answer._asdict() | {"value": base64.b64encode(answer.value).decode()}
             elif inputs and (first := min(inputs)).time <= wait["until"]:

@@ -1,5 +1,6 @@
 """The server's checks of a job, for the test client. The shared suite compares the two."""
 
+import base64
 import json
 import math
 import re
@@ -16,6 +17,7 @@ MAX_DELAY = 366 * 86400
 MAX_JOB = 4 << 20
 MAX_ESCAPED_JOB = 11 << 19  # with its backslashes
 MAX_HEADERS = 64_511
+MAX_LIST_BYTES = 1 << 20
 
 
 class Input(NamedTuple):
@@ -107,6 +109,22 @@ _RULES: dict[str, tuple[str, Callable[[str], bool]]] = {
     **dict.fromkeys(("replace", "reuse-id", "on-failure", "parent", "position", "empty", "ack"), ("a value", bool)),
 }
 _NEEDS = {"Holdfast-Reuse-Id": "Holdfast-Id", "Holdfast-On-Failure": "Holdfast-After"}
+
+
+def cut_message(headers: dict[str, str]) -> dict[str, str] | None:
+    """Remove the message of an enqueue from its headers, and return its topic, its value in base64 and its ID."""
+    if "Holdfast-Message" not in headers:
+        return None
+    topic, _, text = headers.pop("Holdfast-Message").partition(" ")
+    value = text.removeprefix("base64:") if text.startswith("base64:") else base64.b64encode(text.encode()).decode()
+    others = ("Holdfast-Replace", "Holdfast-Reuse-Id", "Holdfast-Batch", "Holdfast-After", "Holdfast-Parent", "Nats-TTL")
+    if other := next((name for name in others if name in headers), None):
+        raise Rejection(f"Holdfast-Message cannot be combined with {other}: remove one of them")
+    if "Holdfast-Unique" not in headers:
+        raise Rejection("Holdfast-Message needs Holdfast-Unique, which names the job that gets the message")
+    if not is_name(topic) or len(base64.b64decode(value)) > MAX_LIST_BYTES:
+        raise Rejection("invalid Holdfast-Message: use a topic of 1 to 255 bytes, and a value of up to 1 MiB")
+    return {"topic": topic, "value": value, "id": headers.pop("Holdfast-Id", "")}
 
 
 def check_job(headers: dict[str, str], payload: bytes) -> None:

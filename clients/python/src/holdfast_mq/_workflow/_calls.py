@@ -10,6 +10,7 @@ from typing import Any, Protocol
 from .. import _codec
 from .._calls import ChildFailedError, Received
 from .._codec._changes import Guard
+from .._codec._json import split_list
 from .._codec._shapes import is_record, shape_of
 from .._runtime._secrets import Mask
 from .._transport._lease import Lease
@@ -120,9 +121,12 @@ class Wait:
     guard: Guard = field(default_factory=Guard)
     answer_type: Any = Any
     """For the kind ask, which continues the `Question` of the same name."""
+    all: bool = False
+    """Whether it takes a list of the messages of its topic."""
 
-    def sources(self) -> dict[str, list[str]]:
-        return {key: list(names) for key, names in [("signals", self.signals), ("topics", self.topics)] if names}
+    def sources(self) -> dict[str, Any]:
+        sources = {"signals": list(self.signals), "topics": list(self.topics), "all": self.all}
+        return {key: value for key, value in sources.items() if value}
 
     def decode(self, entry: Entry) -> Any:
         if self.kind == "ask" and not entry.is_outcome:
@@ -132,6 +136,11 @@ class Wait:
         source = entry.head.get("topic") or entry.head.get("signal", self.name)
         types = self.topics if "topic" in entry.head else self.signals
         what = f"the value for the wait {self.name!r}"
+        if self.all != ("all" in entry.head):
+            raise ValueError("receive and receive_all cannot share a name")
+        if self.all:
+            kind = types.get(source, Any)
+            return [_codec.read_signal(kind, self.guard, what, item, exact=True) for item in split_list(entry.value)]
         exact = not entry.from_checkpoint  # a task accepted values that a workflow quarantines
         value = _codec.read_signal(types.get(source, self.answer_type), self.guard, what, _marked(entry), exact=exact)
         return Received(source, value) if self.kind == "any" else value

@@ -231,8 +231,9 @@ class JournalLink:
         await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True, ())
 
     def done(self, result: bytes) -> bytes:
-        """Return the reply that finishes the job."""
-        options = {"on_unread": self.options.on_unread} | self._next_round() if self.options.on_unread else {}
+        """Return the reply that finishes the job. The server may restart a digest even without `on_unread`."""
+        given = {"on_unread": self.options.on_unread} | self._next_round()
+        options = {name: value for name, value in given.items() if value}
         return b"+DONE " + dump(options) + (result and b"\n" + result)
 
     async def wake(self, busy_time: float) -> None:

@@ -13,6 +13,7 @@ import secrets
 import sys
 import uuid
 from collections import defaultdict, deque
+from dataclasses import replace
 from typing import Any, NamedTuple, Protocol
 
 from .._codec._marks import is_marked
@@ -426,7 +427,8 @@ class Workflow:
         self._must_return_messages = False
         for name, entry in reversed(self._journal.calls.items()):
             if "topic" in entry.head and (name in self._open or name in self._dropped):
-                self._save(Entry({"kind": "forget", "name": name, "topic": entry.head["topic"]}, entry.value))
+                source: dict[str, Any] = {key: entry.head[key] for key in ("topic", "all") if key in entry.head}
+                self._save(Entry({"kind": "forget", "name": name, **source}, entry.value))
 
     def _cancel_inside(self, outer: str) -> None:
         """Cancel the calls that a step's try has left open."""
@@ -643,7 +645,7 @@ class Workflow:
                 self._save(entry)
             else:
                 assert isinstance(call, Wait)
-                await self._receive(call, waiting, event)
+                await (self._receive_all(call, event) if call.all else self._receive(call, waiting, event))
 
     def _save_results(self, waiting: Entry, members: list[dict[str, Any]]) -> None:
         """Spare later runs their requests for the results of a map without failures, if those fit."""
@@ -656,21 +658,39 @@ class Workflow:
             self._save(Entry({"kind": kind, "name": waiting.name, "batch": waiting.head["batch"]}, value))
 
     async def _receive(self, call: Wait, waiting: Entry, event: dict[str, Any]) -> None:
-        name, value = event["name"], base64.b64decode(event.get("value") or "")
         source, taken, rejected = _receipt(call, event)
+        entry = await self._check(call, source, event.get("value"))
+        entry.options = taken if entry.is_outcome else rejected
+        if not entry.is_outcome and not entry.rejects_answer:
+            self._place(waiting)
+        self._save(entry)
+
+    async def _receive_all(self, call: Wait, event: dict[str, Any]) -> None:
+        """Save the valid messages as one list. Its append also takes the others, so the order of the takes is kept."""
+        topic, values = event["name"], []
+        for value in event["values"]:
+            if (entry := await self._check(call, {"topic": topic}, value)).is_outcome:
+                values.append(entry.value or b"null")
+            else:
+                self._save(entry)
+        entry = _entry(call, "done", b"[%b]" % b",".join(values), topic=topic, all=True)
+        entry.options = {"take": [{"topic": topic, "seq": event["seq"] + i} for i in range(len(event["values"]))]}
+        self._save(entry)
+
+    async def _check(self, call: Wait, source: dict[str, str], encoded: str | None) -> Entry:
+        """Return the outcome that a received value makes, or else the entry that quarantines it."""
+        value = base64.b64decode(encoded or "")
         entry = _entry(call, "done", value, **source)
-        entry.options = taken
         try:
-            await self._handler.check(call, entry)
+            await self._handler.check(replace(call, all=False), entry)
         except ValueError as error:
-            label = call.name if call.kind == "ask" else name
-            log.warning("%s has quarantined a value for %r, and waits for a valid one: %s", self._link, label, error)
+            label = source.get("topic") or source.get("signal", call.name)
+            result = "leaves it out" if call.all else "waits for a valid one"
+            log.warning("%s has quarantined a value for %r, and %s: %s", self._link, label, result, error)
             text = self._link.error_fields.options.mask(str(error))
             head = {"kind": "quarantined", "name": call.name, **source, "error": text[:512]}
-            entry = Entry(head, dump(base64.b64encode(value[:MAX_QUARANTINED]).decode()), rejected)
-            if not entry.rejects_answer:
-                self._place(waiting)
-        self._save(entry)
+            return Entry(head, dump(base64.b64encode(value[:MAX_QUARANTINED]).decode()))
+        return entry
 
 
 def _entry(call: Saved, state: str, value: bytes = b"", /, **fields: object) -> Entry:
