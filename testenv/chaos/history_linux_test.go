@@ -299,3 +299,19 @@ func TestTmpfsIdleHistoryGivesWayToABacklog(t *testing.T) {
 	r.awaitAtMost(ctx, "Q", 0)
 	r.wantKnown(ctx, "Q", len(r.stored)-old)
 }
+
+// A purge that kept its jobs for an undo would leave the disk as full as before.
+func TestTmpfsPurgeFreesAFullDisk(t *testing.T) {
+	ctx, r := newHistoryRig(t, nil, tightDisk)
+	r.queue(ctx, "add", "Q")
+	from := 0
+	for ; r.rejected == 0; from += chunk {
+		r.try("Q", idRange(from, chunk))
+	}
+	if out := r.queue(ctx, "purge", "Q", "--force"); !strings.Contains(out, "cannot be undone, because a disk is nearly full") {
+		t.Errorf("the purge has printed %q", out)
+	}
+	for ids := range slices.Chunk(idRange(from, len(r.stored)/2), chunk) {
+		r.publish(ctx, "Q", ids)
+	}
+}
