@@ -111,13 +111,14 @@ func (q memoryQueue) describeTenant(tenant string) tenantPage {
 // eraseAll serves a BULK request that erases.
 func (q memoryQueue) eraseAll(request *apiRequest) bulkReply {
 	if request.State == stateSchedule {
+		before := len(q.schedules.stored)
 		q.schedules.stored = slices.DeleteFunc(q.schedules.stored, func(s *memorySchedule) bool {
 			return s.job.Queue == q.name && s.tenant == request.Tenant
 		})
-	} else {
-		for _, seq := range slices.Backward(request.Seqs) {
-			q.eraseJob(q.jobs[seq-1])
-		}
+		return bulkReply{Changed: before - len(q.schedules.stored)}
+	}
+	for _, seq := range slices.Backward(request.Seqs) {
+		q.eraseJob(q.jobs[seq-1])
 	}
 	return bulkReply{Changed: len(request.Seqs)}
 }
