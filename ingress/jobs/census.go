@@ -19,7 +19,7 @@ type Census struct{ index *jobIndex }
 // laneCensus holds the summaries of the lanes for Census, sorted in two ways.
 type laneCensus struct {
 	firsts *btree.BTreeG[pos]      // by the time of the first job
-	turns  *btree.BTreeG[laneTurn] // by turn; nil unless tenants have a limit, or one has been held
+	turns  *btree.BTreeG[laneTurn] // by turn; nil unless tenants or tasks have a limit, or one has been held
 	// packed counts the packed jobs of each tenant, which are all ready. It is nil until a tenant has been held.
 	packed map[Name]int64
 	paused int64 // the packed jobs of paused tenants
@@ -78,10 +78,10 @@ func (ls *laneSet) resetCensus() {
 // restartCensusTurns discards the turns, and makes Step read all lanes again.
 func (ls *laneSet) restartCensusTurns() {
 	ls.census.turns, ls.census.paused = nil, 0
-	if ls.policy.cfg.limitsTenants() || ls.policy.anyTenantLimits() || ls.holds.byTenant != nil {
+	if ls.policy.cfg.limitsTenants() || ls.policy.anyTenantLimits() || ls.policy.anyValues() || ls.holds.byName != nil {
 		ls.census.turns = btree.NewG(treeDegree, laneTurn.before)
 	}
-	if ls.holds.byTenant != nil {
+	if ls.holds.byName != nil {
 		ls.census.packed = map[Name]int64{}
 	}
 	if ls.entries > 0 {
@@ -114,7 +114,7 @@ func (c *laneCensus) recordLane(l *lane) {
 func (c *laneCensus) recordPause(l *lane) {
 	tenant, bit := l.id.tenant, uint32(1)<<l.id.class()
 	switch others := c.pausedClasses[tenant] &^ bit; {
-	case l.inCensus.turn.at == Forever && c.policy.limitsOf(tenant).Paused:
+	case (l.inCensus.turn.at == Forever || l.hidden > 0) && c.policy.limitsOf(tenant).Paused:
 		c.pausedClasses[tenant] = others | bit
 	case others != 0:
 		c.pausedClasses[tenant] = others
@@ -164,8 +164,12 @@ func (ls *laneSet) stepCensus() {
 // ReadySince returns the earliest time from which a ready job could have run, or 0 if no job is ready.
 func (c *Census) ReadySince(now int64) int64 {
 	c.Step()
-	if first, ok := c.index.lanes.census.firsts.Min(); ok && first.at <= max(now, c.index.policy.clock) {
-		return first.at
+	since := c.index.lanes.gates.firstDue()
+	if first, ok := c.index.lanes.census.firsts.Min(); ok {
+		since = min(since, first.at)
+	}
+	if since <= max(now, c.index.policy.clock) {
+		return since
 	}
 	return 0
 }
@@ -200,8 +204,8 @@ func (c *Census) Startable(now int64) uint64 {
 func (ls *laneSet) mostReadyWithoutHold(now int64) int64 {
 	ready := int64(ls.readyCount()) - ls.census.paused
 	for _, h := range ls.holds.byEnd.items {
-		if h.until > now && !ls.policy.limitsOf(h.tenant).Paused {
-			ready -= ls.census.packed[h.tenant]
+		if h.until > now && !ls.policy.limitsOf(h.name).Paused {
+			ready -= ls.census.packed[h.name]
 		}
 	}
 	return max(ready, 0)
@@ -216,28 +220,37 @@ func (c *Census) startableByTenants(most, now int64) (sum int64) {
 	if ix.policy.mayHaveTenantRates() {
 		until += startHorizon - 1
 	}
-	ix.lanes.census.turns.AscendLessThan(laneTurn{at: until + 1}, func(turn laneTurn) bool {
+	inLines := ix.lanes.startableInLines(now)
+	visit := func(turn laneTurn) bool {
 		name, running := turn.id.tenant, 0
 		own := ix.policy.limitsOf(name)
 		tenantRate := ix.policy.cfg.rateUnder(own)
 		dueLater := turn.at > now && tenantRate.count == 0
-		if dueLater || ix.lanes.holds.tenantUntil(name) > now {
+		if dueLater || ix.lanes.holds.endOf(name) > now {
 			return true
 		}
+		jobs := int64(turn.jobs) + inLines[turn.id]
+		delete(inLines, turn.id)
 		next := max(turn.at, now)
 		if tenantRate.credit > 0 && turn.at <= now && len(counted) < MaxStep { // the rest of a burst is in a row
-			next = ix.rates.tenantAllowedAt(name)
+			next = ix.rates.tenants.allowedAt(name)
 		}
 		if t := ix.lanes.tenants[name]; t != nil {
 			running = t.running
 		}
 		allowed := min(freeSlots(ix.policy.cfg.maxRunningUnder(own), running), tenantRate.startsInHorizon(next, now))
-		if n := min(int64(turn.jobs), allowed-counted[name]); n > 0 {
+		if n := min(jobs, allowed-counted[name]); n > 0 {
 			counted[name] += n
 			sum += n
 		}
 		return sum < most
-	})
+	}
+	ix.lanes.census.turns.AscendLessThan(laneTurn{at: until + 1}, visit)
+	for id := range inLines { // these lanes have ready jobs only at gates
+		if at := ix.lanes.tenantAllowedAt(id.tenant); at <= until {
+			visit(laneTurn{at: at, id: id})
+		}
+	}
 	return min(sum, most)
 }
 

@@ -11,7 +11,7 @@
 //	backlog    only in the stream                             Index
 //	blocked    in the chain of its key, or parked             the key is released
 //	delayed    in a lane, at a future time                    its time comes; no row moves
-//	ready      in a lane                                      Peek and Take
+//	ready      in a lane, or in one of its lines              Peek, Admit and Take
 //	running    in a lease                                     Ack finishes it; Nak, Snooze or expiry resumes it in its lane
 //	dead       in the dead list, after Term or its last try   the owner moves it to the dead letters, and calls Remove
 //
@@ -29,8 +29,9 @@
 //	roster       the workers that hold leases, and trials              roster.go, lost.go
 //	rateLimiter  the consumer's rate and the rate per tenant           rate.go, pace.go
 //	holdTable    the holds on the consumer and on its tenants          holds.go
+//	gateTable    the allowances of the limits' values, and their gates  gate.go, values.go
 //	delayCounts  the number of delayed jobs                            delays.go
-//	laneSet      the lanes, and the order in which they deliver        lane.go, laneset.go, turns.go
+//	laneSet      the lanes, and the order in which they deliver        lane.go, laneset.go, turns.go, line.go
 //	leaseTable   the leases                                            lease.go, leasetable.go
 //	keyTable     the owner and the chain of each key                   key.go, chain.go, inherit.go
 //	jobIndex     moves jobs between lanes, chains and the dead list    index.go, keyowner.go, park.go, dead.go
@@ -60,10 +61,12 @@
 //   - A position is the time and the ID by which a list of rows is sorted (list.go). A bucket is a row that counts the
 //     delayed jobs of one second (delays.go).
 //   - A lane is listed while its turn is stored in a row, and resident while it is kept in memory instead (laneset.go).
-//   - A slot is the earliest time of a delivery under a rate, and a pace is a tenant's state under its rate (rate.go).
-//   - A hold stops the deliveries of a consumer or a tenant for a time, at a worker's request (holds.go).
+//   - A slot is the earliest time of a delivery under a rate, and a pace is a tenant's or value's state under it (pace.go).
+//   - A hold stops the deliveries of a consumer, a tenant or a value for a time, at a worker's request (holds.go).
 //   - A held run has failed without using an attempt, usually together with a hold (held.go).
 //   - A tenant may have limits of its own, a weight and a pause, which the owner supplies (tenants.go).
+//   - A value is the part of a limit that one text of a label selects (values.go). A line holds the jobs of one lane and
+//     value (line.go), and a gate the lines that wait until a value has room (gate.go).
 //   - A kept row saves a job's entry while a Rebuild replaces the index (kept.go).
 //   - A lease is ahead if its worker has asked for more jobs than it has slots (ahead.go).
 //   - A grace prolongs a lease whose worker could not renew it during an outage (grace.go).
@@ -108,6 +111,7 @@
 //	defaultid   the IDs of jobs that were enqueued without one
 //	options     the attempts, backoff, timeout and priority that workers declare for their tasks
 //	tenants     the settings and counts of single tenants
+//	tasklimits  the settings of limits and of their values
 //	rowkind     the first bytes of the keys of all rows
 //	writeback   the buffer and redo log of a busy index
 package jobs

@@ -87,14 +87,26 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 	return seqs, uint64(len(seqs)) == kt.blocked
 }
 
-// findEntries returns the jobs of all lanes whose times are from first to last. atMost is an upper bound for their number,
-// at which the search stops. It walks the entry rows of all lanes in key order, and within each list seeks past the rows
-// that are too early or too late.
+// findEntries returns the jobs of all lanes and lines whose times are from first to last. atMost is an upper bound for their
+// number, at which the search stops.
 func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64, ok bool) {
 	if atMost > maxFind {
 		return nil, false
 	}
-	from, rows := []byte{rowkind.Entry}, ls.rows.newSeeker(rowkind.Entry)
+	seqs, ok = ls.findInLists(rowkind.Entry, first, last, atMost)
+	if !ok || ls.gates.jobs == 0 {
+		return seqs, ok
+	}
+	inLines, ok := ls.findInLists(rowkind.LineEntry, first, last, min(atMost, ls.gates.jobs))
+	seqs = append(seqs, inLines...)
+	slices.Sort(seqs)
+	return slices.Compact(seqs), ok // the head of a line can be in both
+}
+
+// findInLists walks the rows of one kind in key order, and within each list seeks past the rows that are too early or too
+// late.
+func (ls *laneSet) findInLists(kind byte, first, last int64, atMost uint64) (seqs []uint64, ok bool) {
+	from, rows := []byte{kind}, ls.rows.newSeeker(kind)
 	for range maxFind {
 		if uint64(len(seqs)) >= atMost {
 			return seqs, true

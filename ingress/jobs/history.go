@@ -145,8 +145,8 @@ type Attempt struct {
 	Gone bool
 	// Worker is the value that SetWorker attached to the lease.
 	Worker any
-	// Tenant is set if the job has a lease.
-	Tenant Name
+	// Tenant and Value are set if the job has a lease.
+	Tenant, Value Name
 }
 
 // HasLease reports whether the attempt was running when it was described.
@@ -157,7 +157,7 @@ func (s *Scheduler) Attempt(seq uint64) Attempt {
 	if l := s.leases.bySeq[seq]; l != nil {
 		return Attempt{
 			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits), Limits: l.limits,
-			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker, Tenant: l.lane.tenant,
+			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker, Tenant: l.lane.tenant, Value: l.value,
 		}
 	}
 	e, _ := s.rows.jobRow(seq)

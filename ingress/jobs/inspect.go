@@ -108,16 +108,19 @@ func (s *Scheduler) Progress(job *Job) (attempts uint64, due int64) {
 
 // BlockingLimit returns the first limit of the consumer that keeps a ready job from running, or "".
 func (s *Scheduler) BlockingLimit(job *Job, now int64) jsapi.JobHold {
+	bound, _ := s.ValueBound(job.Value, now)
 	switch t := s.lanes.tenants[job.Tenant]; {
 	case s.policy.limitsOf(job.Tenant).Paused:
 		return jsapi.HeldByTenantPaused
 	case s.HeldUntil(job.Tenant) > max(now, s.policy.clock):
 		return jsapi.HeldByHold
+	case bound != "":
+		return jsapi.HeldByLimit
 	case s.leases.atLimit():
 		return jsapi.HeldByMaxAckPending
 	case t != nil && t.atCap():
 		return jsapi.HeldByTenantMaxRunning
-	case s.rates.tenantAllowedAt(job.Tenant) > max(now, s.policy.clock):
+	case s.rates.tenants.allowedAt(job.Tenant) > max(now, s.policy.clock):
 		return jsapi.HeldByTenantRate
 	case s.rates.consumerAllowedAt() > max(now, s.policy.clock):
 		return jsapi.HeldByRate

@@ -73,7 +73,7 @@ func (ix *jobIndex) releaseKey(e *entry) {
 	if ix.keys.heldElsewhere(&next) {
 		ix.keys.park(next)
 	} else {
-		ix.resume(next, next.at)
+		ix.resumeKeyOwner(next)
 	}
 	ix.policy.owner.KeyReleased(e.key)
 }

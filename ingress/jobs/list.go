@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -18,6 +19,8 @@ type pos struct {
 const posLen = 16
 
 func (p pos) before(q pos) bool { return p.at < q.at || (p.at == q.at && p.id < q.id) }
+
+func (p pos) compare(q pos) int { return cmp.Or(cmp.Compare(p.at, q.at), cmp.Compare(p.id, q.id)) }
 
 func (p pos) next() pos { return pos{p.at, p.id + 1} }
 
@@ -94,6 +97,15 @@ func (l *list) clear() {
 func (rs *rowStore) insertInList(l *list, p pos, value []byte, now int64) {
 	rs.put(l.key(rs.keyBuf[:0], p), value)
 	l.noteInserted(p, now)
+}
+
+// insertInPast is insertInList for a position that may lie before many deleted rows. The list keeps its gaps in the past
+// too, and also the one behind its last row.
+func (rs *rowStore) insertInPast(l *list, p pos, value []byte) {
+	rs.insertInList(l, p, value, 0)
+	if l.count == 1 {
+		l.gaps = []gap{{p.next(), pos{at: Never}}}
+	}
 }
 
 // noteInserted updates the count, the head and the gaps for a row that was added. A row inside a gap splits the gap.

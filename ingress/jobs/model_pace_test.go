@@ -59,7 +59,7 @@ func (m *model) convertPace(tenant Name, to rate, now int64) {
 // forgetSweptPaces lets the model forget the tenants that a sweep has found idle, which matters under a larger burst.
 func (r *trial) forgetSweptPaces() {
 	for tenant, p := range r.m.paces {
-		if p.next+r.m.tenantRate(tenant).credit <= r.now && r.rates.paceOf(tenant) == (pace{}) {
+		if p.next+r.m.tenantRate(tenant).credit <= r.now && r.rates.tenants.paceOf(tenant) == (pace{}) {
 			r.m.setPace(tenant, 0)
 		}
 	}

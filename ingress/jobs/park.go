@@ -42,7 +42,7 @@ func (ix *jobIndex) unpark(e entry) bool {
 	}
 	e.parked = false
 	ix.keys.uncountBlocked(&e)
-	ix.resume(e, e.at)
+	ix.resumeKeyOwner(e)
 	return true
 }
 

@@ -80,7 +80,7 @@ func checkPeriods(t *testing.T, burst int) {
 			}
 		}
 		q.wait(time.Hour)
-		if len(q.rates.tenantCounters) > 0 {
+		if len(q.rates.tenants.counters) > 0 {
 			t.Errorf("%+v: an idle tenant has a window", cfg)
 		}
 		q.wantDrained()

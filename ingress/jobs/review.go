@@ -29,8 +29,8 @@ func (r *review) start() { r.next, r.rows.dirty = 1, true }
 // Reviewing reports whether Review has work to do.
 func (s *Scheduler) Reviewing() bool { return s.review.next != 0 }
 
-// Review visits the next MaxStep job rows. It unparks the jobs whose keys are free, and brings forward the retries that
-// would wait longer than RetryMax.
+// Review visits the next MaxStep job rows. It unparks the jobs whose keys are free, brings forward the retries that would
+// wait longer than RetryMax, and moves the jobs whose values have changed out of their lines.
 func (s *Scheduler) Review(now int64) {
 	s.index.advanceClock(now)
 	rows := s.rows.newSeeker(rowkind.Job)
@@ -48,6 +48,11 @@ func (s *Scheduler) Review(now int64) {
 			return
 		}
 		s.review.next = e.seq + 1
+		if e.inLine {
+			if value := s.index.readJob(e.seq).Value; value != e.value {
+				s.index.changeLine(&e, value)
+			}
+		}
 		_, longest := s.policy.retryRange(e.limits)
 		if e.suspect() { // it is due in its lane one trial window after its backoff
 			longest += maxTrialWindow

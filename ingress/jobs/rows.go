@@ -44,7 +44,7 @@ type rowStore struct {
 	phase rebuildPhase
 
 	// Scratch space, so that building a key or a value does not allocate. endBuf is for the second key of a range.
-	keyBuf, endBuf [40]byte
+	keyBuf, endBuf [56]byte
 	valueBuf       [512]byte
 	packBuf        []byte
 }

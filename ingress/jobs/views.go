@@ -60,10 +60,11 @@ type Upcoming struct {
 }
 
 // Upcoming returns up to limit ready jobs in the order in which they would run if no limit applied and no job arrived or
-// failed: by priority, and within a priority one job per lane in turn. If tenant is not the zero Name, it returns only that
-// tenant's jobs.
+// failed: by priority, and within a priority one job per lane in turn. The jobs that lines hide follow the others of their
+// priority. If tenant is not the zero Name, it returns only that tenant's jobs.
 func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcoming) {
 	now = max(now, s.policy.clock)
+	hidden := s.lanes.upcomingInLines(tenant, limit, now)
 	for priority := priorities - 1; priority >= 0 && len(found) < limit; priority-- {
 		var lanes []*lane
 		for _, class := range [...]uint8{uint8(priority), uint8(firstReservedClass + priority)} {
@@ -78,6 +79,9 @@ func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcomin
 			for _, l := range lanes[:min(len(lanes), limit-len(found))] {
 				found = append(found, Upcoming{s.lanes.popFromCopy(l, now), uint8(priority), round})
 			}
+		}
+		for _, p := range hidden[priority][:min(len(hidden[priority]), limit-len(found))] {
+			found = append(found, Upcoming{p.id, uint8(priority), limit})
 		}
 	}
 	return found

@@ -133,6 +133,8 @@ type ConsumerInfo struct {
 	Holds *Holds `json:"holdfast_holds,omitempty"`
 	// PausedTenants counts the paused tenants that have jobs in a job queue's consumer.
 	PausedTenants int `json:"holdfast_paused_tenants,omitempty"`
+	// Limits has the load of each limit whose tasks belong to a job queue's consumer, by name.
+	Limits map[string]LimitLoad `json:"holdfast_limits,omitempty"`
 }
 
 // CreateConsumerRequest is the body of the consumer create calls. Clients see the name of this type in decoding errors.

@@ -75,6 +75,9 @@ type JobListRequest struct {
 	Data bool    `json:"data,omitempty"`
 	// Task is the name of a task, as JOB.STATS reports it.
 	Task string `json:"task,omitempty"`
+	// Name and Value select a limit and one of its values in JobViewLimits.
+	Name  string  `json:"name,omitempty"`
+	Value *string `json:"value,omitempty"`
 	// Labels selects the jobs that have all of them. Without Tenant, a JOB.SEARCH needs AllTenants to find a tenant's job.
 	Labels     Labels `json:"labels,omitempty"`
 	AllTenants bool   `json:"all_tenants,omitempty"`
@@ -122,6 +125,9 @@ type JobListResponse struct {
 	// Tenants is the page of JobViewTenants. TenantDefaults has what a tenant without settings gets.
 	Tenants        []TenantInfo    `json:"tenants,omitempty"`
 	TenantDefaults *TenantSettings `json:"tenant_defaults,omitempty"`
+	// Limits and Values are the result of JobViewLimits.
+	Limits []LimitInfo      `json:"limits,omitempty"`
+	Values []LimitValueInfo `json:"values,omitempty"`
 	// Removals is the page of JobViewRemovals.
 	Removals []JobRemoval `json:"removals,omitempty"`
 }

@@ -50,6 +50,7 @@ const (
 	HeldByPaused           JobHold = "paused"
 	HeldByTenantPaused     JobHold = "tenant_paused"
 	HeldByHold             JobHold = "hold" // see Holds
+	HeldByLimit            JobHold = "limit"
 	HeldByMaxAckPending    JobHold = "max_ack_pending"
 	HeldByTenantMaxRunning JobHold = "tenant_max_running"
 	HeldByTenantRate       JobHold = "tenant_rate"
@@ -122,10 +123,12 @@ type JobInfo struct {
 	// has the key. That job may have been removed while its lease lasts.
 	HeldBy JobHold `json:"held_by,omitempty"`
 	Holder uint64  `json:"holder,omitempty"`
-	// HeldUntil is the end of the hold, with HeldByHold.
+	// HeldUntil is the end of the hold, with HeldByHold. With HeldByLimit, it is the end of the bound if that is known.
 	HeldUntil time.Time `json:"held_until,omitzero"`
 	// TenantLimit is the value of the limit that HeldBy names, if that is the tenant's own and not the default.
 	TenantLimit string `json:"tenant_limit,omitempty"`
+	// Limit is set with HeldByLimit.
+	Limit *JobLimit `json:"limit,omitempty"`
 
 	// Batches, After and OnFailure are the values of HdrJobBatch, HdrJobAfter and HdrJobOnFailure.
 	Batches   []string `json:"batches,omitempty"`

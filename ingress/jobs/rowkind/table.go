@@ -2,7 +2,7 @@ package rowkind
 
 // The rows of a job queue and of its consumers. A dead-letter stream uses the same kinds for what it saves of a job.
 const (
-	// Package jobs: the index of each consumer. A purge deletes Job to Dead as one range.
+	// Package jobs: the index of each consumer. A purge deletes Job to Dead, and GateState to GateTimer, as two ranges.
 	Scheduler   = 1  // the counters and clocks of a consumer
 	Lease       = 2  // by consumer sequence
 	Job         = 3  // by sequence: a resumed, parked or dead job
@@ -19,8 +19,16 @@ const (
 	Rebuild     = 14 // the progress of a rebuild of the index
 	RebuildKept = 15 // by sequence: a job whose state outlasts a rebuild
 	Handover    = 16 // the progress of the search for released jobs
+	GateState   = 17 // the counters and timers of the limits
+	Line        = 18 // by lane and value: the jobs that have one value under a limit
+	LineEntry   = 19 // by line and time: one of those jobs
+	Gate        = 20 // by value: it has lines that wait for room
+	Waiter      = 21 // by value, priority and ticket: one of those lines
+	GateTimer   = 22 // by time: when a gate wakes a line
 	Pace        = 24 // by tenant: its next delivery under the tenants' rate; a purge keeps these
 	Hold        = 25 // by tenant, or bare for the whole consumer; a purge and a rebuild keep these
+	ValuePace   = 26 // Pace for the values of limits
+	ValueHold   = 27 // Hold for the values of limits
 
 	// Package history: the notes of the jobs that are still in the queue.
 	Errors       = 32 // by job
@@ -122,6 +130,10 @@ const (
 
 	// Package labelindex. A history stream has these rows too.
 	Label = 208 // by tag and message
+
+	// Package tasklimits. A purge keeps them.
+	Limit      = 212 // by name
+	LimitValue = 213 // by value: its own settings
 
 	// Package saved. Every node reads this row for the quotas.
 	SavedSize = 224 // begins with the size of the stream's saved state

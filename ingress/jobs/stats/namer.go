@@ -39,11 +39,11 @@ func NewNamer(subjects []string, settings *jsapi.JobQueue) Namer {
 }
 
 // Name returns the task of a subject, which is valid UTF-8.
-func (n *Namer) Name(subject string) string { return string(validText(n.appendName(nil, subject))) }
+func (n *Namer) Name(subject string) string { return string(validText(n.AppendName(nil, subject))) }
 
-// appendName writes the task of a subject to an empty buffer. It cuts off the prefix, copies the tokens before the tenant,
+// AppendName writes the task of a subject to an empty buffer. It cuts off the prefix, copies the tokens before the tenant,
 // skips the tenant, and copies the rest. The result may not be valid UTF-8.
-func (n *Namer) appendName(name []byte, subject string) []byte {
+func (n *Namer) AppendName(name []byte, subject string) []byte {
 	rest, hasPrefix := strings.CutPrefix(subject, n.prefix)
 	position := 1
 	if hasPrefix {

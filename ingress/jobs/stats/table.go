@@ -70,7 +70,7 @@ func (t *Table) Name(subject string) string { return t.namer.Name(subject) }
 // CountEvent counts an event of the job with a subject. It allocates only for a new task or a new range of durations.
 func (t *Table) CountEvent(subject string, event Event, d time.Duration) {
 	var buf [maxName]byte
-	name := t.namer.appendName(buf[:0], subject)
+	name := t.namer.AppendName(buf[:0], subject)
 	known := t.tasks[string(name)]
 	if known == nil {
 		known = t.admitTask(name)

@@ -152,7 +152,7 @@ func merge(s jsapi.TenantSettings, patch declare.Patch, service string) (_ jsapi
 		if coversQueue && service != "" {
 			return s, key + ` covers the whole queue: set it without a "service"`
 		}
-		problem = cmp.Or(problem, setField(&s, limits, key, patch[key]))
+		problem = cmp.Or(problem, SetField(&s, limits, key, patch[key]))
 	}
 	if service == "" {
 		return s, problem
@@ -168,8 +168,8 @@ func merge(s jsapi.TenantSettings, patch declare.Patch, service string) (_ jsapi
 	return s, problem
 }
 
-// setField sets one field, or returns a problem. The value null clears any field, 0 a number, and "" the rate.
-func setField(s *jsapi.TenantSettings, limits *jsapi.TenantLimits, key string, value json.RawMessage) (problem string) {
+// SetField sets one field, or returns a problem. The value null clears any field, 0 a number, and "" the rate.
+func SetField(s *jsapi.TenantSettings, limits *jsapi.TenantLimits, key string, value json.RawMessage) (problem string) {
 	var valid bool
 	var remedy string
 	number := func(field *int, lowest, highest int) {

@@ -107,12 +107,14 @@ func decodeEntry(value []byte) *entry {
 }
 
 func (e *entry) parse(own jsapi.TenantLimits) jobs.TenantLimits {
-	l := jobs.TenantLimits{
-		MaxRunning: own.MaxRunning,
-		Burst:      own.Burst,
-		Weight:     e.settings.Weight,
-		Paused:     e.settings.Paused,
-	}
+	l := ParseLimits(own)
+	l.Weight, l.Paused = e.settings.Weight, e.settings.Paused
+	return l
+}
+
+// ParseLimits converts limits that SetField has accepted.
+func ParseLimits(own jsapi.TenantLimits) jobs.TenantLimits {
+	l := jobs.TenantLimits{MaxRunning: own.MaxRunning, Burst: own.Burst}
 	l.RateCount, l.RatePeriod = parseRate(own.Rate)
 	return l
 }

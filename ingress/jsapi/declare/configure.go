@@ -23,6 +23,8 @@ type Changes struct {
 	// tenants validates both.
 	Tenants       map[string]Patch `json:"tenants"`
 	TenantMaxJobs json.RawMessage  `json:"tenant_max_jobs"`
+	// Limits changes the limits of tasks. Package tasklimits validates it.
+	Limits map[string]Patch `json:"limits"`
 	// Service confines Consumer, Paused, LiftHold and Tenants to one consumer, which also gives up the tasks in Release.
 	Service string   `json:"service"`
 	Release []string `json:"release"`
@@ -40,6 +42,9 @@ func DecodeChanges(body []byte) (*Changes, *jsapi.Error) {
 	lacksService := len(c.Release) > 0 && c.Service == ""
 	if lacksService || len(c.Release) > maxTasks {
 		return nil, badRequest(`"release" needs a "service", and takes up to %d tasks`, maxTasks)
+	}
+	if len(c.Limits) > 0 && c.Service != "" {
+		return nil, badRequest(`"limits" cover the whole queue: set them without a "service"`)
 	}
 	return c, cmp.Or(
 		c.Queue.checkKeys("max_msgs", "max_bytes", "allow_atomic", jsapi.MetaMaxPriority, jsapi.MetaKeyPriority,

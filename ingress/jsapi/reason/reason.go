@@ -26,6 +26,7 @@ var rules = []struct { //nolint:gochecknoglobals // a constant table
 	{tenantFull, regexp.MustCompile(`^(tenant ".*" has reached its limit of \d+ stored jobs|` + briefTenantFull + `$)`)},
 	{IDTaken, regexp.MustCompile(`^(the ID belongs to job \d+ of another task, |` + briefIDTaken + `$)`)},
 	{"lease_lost", regexp.MustCompile(`^lease lost:`)},
+	{"same_limit", regexp.MustCompile(`^job \d+ holds a slot of the limit `)},
 	{"queue_case", regexp.MustCompile(`^queue "\S+" differs only in case`)},
 	{"unique_not_held", regexp.MustCompile(`^no job of task ".*" and this tenant holds the unique name`)},
 	{"lost_in_restore", regexp.MustCompile(`^there is no job \d+: the queue was restored`)},
