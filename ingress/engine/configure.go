@@ -40,6 +40,7 @@ type configureOp struct {
 	streams   []*updateOp
 	consumers []consumer.Edit
 	tenants   *jobqueue.TenantEdit
+	limits    *jobqueue.LimitEdit
 	lifted    bool
 	err       *jsapi.Error
 }
@@ -60,6 +61,7 @@ func (o *configureOp) Plan(p *plan.Planner) (dependsOn uint64) {
 		}
 	}
 	o.tenants.Plan()
+	o.limits.Plan()
 	return max(dependsOn, o.st.DependsOn())
 }
 
@@ -71,6 +73,9 @@ func (o *configureOp) prepare() (bad *jsapi.Error) {
 	o.consumers, bad = queue.consumers.PrepareEdits(o.changes)
 	if bad == nil {
 		o.tenants, bad = queue.queue.PrepareTenants(o.changes)
+	}
+	if bad == nil {
+		o.limits, bad = queue.queue.PrepareLimits(o.changes)
 	}
 	if bad == nil && len(o.changes.Queue) > 0 {
 		bad = o.prepareUpdate(queue, o.changes.Queue)
@@ -126,7 +131,7 @@ func (o *configureOp) Done(p *plan.Planner) {
 		Lifted   bool     `json:"lifted,omitempty"`
 	}
 	reply.Lifted = o.lifted
-	reply.Warnings = o.tenants.Warnings()
+	reply.Warnings = slices.Concat(o.tenants.Warnings(), o.limits.Warnings())
 	reply.Response, reply.Success = jsapi.NewResponse(o.ac.Req.Verb), true
 	for _, edit := range o.consumers {
 		edit.Done()

@@ -40,11 +40,14 @@ func (c Client) ListTenants(ctx context.Context, queue, name string, limit int) 
 func (c Client) ConfigureTenant(
 	ctx context.Context, queue, tenant, service string, patch map[string]any,
 ) (warnings []string, _ error) {
+	return c.configure(ctx, queue, map[string]any{"service": service, "tenants": map[string]any{tenant: patch}})
+}
+
+func (c Client) configure(ctx context.Context, queue string, changes map[string]any) (warnings []string, _ error) {
 	type response struct {
 		jsapi.Response
 		Warnings []string `json:"warnings"`
 	}
-	reply, err := callStream[response](ctx, c, jsapi.VerbJobConfigure, queue,
-		map[string]any{"service": service, "tenants": map[string]any{tenant: patch}})
+	reply, err := callStream[response](ctx, c, jsapi.VerbJobConfigure, queue, changes)
 	return reply.Warnings, err
 }

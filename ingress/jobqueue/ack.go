@@ -134,7 +134,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	}
 	wasKept := j.queue.kept.has(o.seq) && (o.holdsLease(j.scheduler.Attempt(o.seq)) || j.queue.removals.acceptsLateAck(o))
 	emitting := j.queue.outputs.attemptBefore(o)
-	tenant, holds := o.tenantToHold()
+	holder, holds := o.attemptToHold()
 	switch {
 	case o.journal != nil:
 		o.result = o.planJournal(p.Now())
@@ -148,7 +148,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		j.queue.kept.handleLateReply(o.seq, o.lateReply())
 	}
 	if holds && o.rejection == "" {
-		o.planHold(tenant, p.Now())
+		o.planHold(&holder, p.Now())
 	}
 	if o.cancelled {
 		j.scheduler.NoteNotified(o.seq)

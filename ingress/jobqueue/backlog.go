@@ -57,6 +57,7 @@ func (j *jobConsumer) backlogStep() {
 	rebuilding := j.scheduler.Rebuild().Active()
 	next := j.scanStream(from, last, j.delivery.Config().Filters, limit, func(m *record.Message) {
 		if job, ok := j.queue.rules.Read(m); ok {
+			j.queue.limits.assignValue(m.Subject, &job)
 			j.indexJob(m, &job, now)
 		} else if rebuilding && !j.queue.scheduleRows().Has(m.Seq) {
 			// This schedule is from release 0.2.0 and has no row. Without one, verifyCounts would count it as a lost job

@@ -66,6 +66,9 @@ func (o *catchUpOp) Plan(p *plan.Planner) uint64 {
 	}
 	if !q.MustCatchUp() {
 		restored.DeleteInputs(q.rows)
+		if q.limits.store.Any() { // they may be those of the replaced queue
+			q.limits.notify((*jobs.Scheduler).ValuesReassigned)
+		}
 	}
 	q.saveRestore()
 	return max(q.history.DependsOn(), q.deadLetters.DependsOn())

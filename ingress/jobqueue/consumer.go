@@ -65,7 +65,7 @@ func (j *jobConsumer) schedulerEnv() jobs.Env {
 		Expired: j.noteExpiry, Stopped: j.noteStopped, MustStopAfterDeath: j.chargeFailureJob, Requeued: j.noteRequeued,
 		Job: j.queue.readJob, Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Tenants: &j.tenants,
 		Processes: j.queue.group.Processes.forAccount(j.queue.stream.Row.Account),
-		Timeline:  j.queue.group.Clock.Timeline,
+		Timeline:  j.queue.group.Clock.Timeline, Values: consumerValues{j.queue.limits.store, j},
 	}
 }
 
@@ -151,6 +151,9 @@ func (j *jobConsumer) Drop() {
 	j.reassignJobs()
 	j.queue.releaseUnblocked()
 	j.reviewPeers()
+	if j.queue.limits.store.Any() { // its leases no longer count
+		j.queue.limits.notify((*jobs.Scheduler).LimitsChanged)
+	}
 }
 
 // Close implements consumer.Jobs.

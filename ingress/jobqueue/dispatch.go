@@ -116,7 +116,8 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 
 // nextDelivery returns the next delivery and its job, which it also keeps in j.peeked. It first moves the jobs that cannot
 // start out of the way: those that are early, are held back by a quota, belong to another consumer, have a key that another
-// consumer holds, or need a worker that is not free. After jobs.MaxStep of those it returns jobs.Unfinished.
+// consumer holds, are at their limit, or need a worker that is not free. After jobs.MaxStep of those it returns
+// jobs.Unfinished.
 func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	if j.queue.removals.holdsDeliveries() {
 		return jobs.Delivery{}, nil, jobs.Withheld
@@ -134,6 +135,7 @@ func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, j
 		job := &j.peeked
 		*job, _ = j.queue.rules.Read(m)
 		job.Declared = j.queue.declaredLimits(m)
+		j.queue.limits.assignValue(m.Subject, job)
 		limits, ok := j.scheduler.VerifyPeeked(job)
 		if !ok {
 			return d, nil, jobs.Indexing
@@ -146,7 +148,7 @@ func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, j
 			continue
 		}
 		parked := j.scheduler.Park(job)
-		if !parked && j.routeToWorker(m, job, now) {
+		if !parked && j.scheduler.Admit(job) && j.routeToWorker(m, job, now) {
 			return d, withLimits(m, job, limits), status
 		}
 	}

@@ -50,6 +50,7 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 	j.continueCensus()
 	out.Holds = j.scheduler.DescribeHolds(now)
 	out.PausedTenants = census.PausedTenants()
+	out.Limits = j.queue.limits.loadsIn(j)
 	out.Runnable = new(in.Running)
 	wallTime := jobs.Timestamp(now - j.queue.group.Clock.Timeline().Ahead())
 	if until := j.handle.Config().PauseUntil; until == nil || !until.After(wallTime) {

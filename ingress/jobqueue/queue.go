@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/tasklimits"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/tenants"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/consumer"
@@ -37,6 +38,7 @@ type Queue struct {
 	unique      jobs.Unique // unique names and IDs
 	labels      labelindex.Index
 	tenants     *tenants.Store
+	limits      taskLimits
 	options     *options.Store
 	ids         *defaultid.Rule
 	steps       *steps.Store
@@ -93,6 +95,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.rows = rows
 	q.unique.Rows, q.labels.Rows = rows, rows
 	q.tenants = tenants.Load(rows)
+	q.limits = taskLimits{queue: q, store: tasklimits.Load(rows)}
 	q.options = options.Load(rows, st.Config)
 	q.ids = defaultid.Load(rows)
 	q.loadRestore()
@@ -113,10 +116,10 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: controlIndex{q}, History: q.history, Waits: g.waits, Batches: q.batches.set,
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters, Output: q.outputs.store,
-		IDs: q.ids, Removals: q.removals, MarkErased: g.cfg.MarkErased,
+		IDs: q.ids, Removals: q.removals, Limits: &q.limits, MarkErased: g.cfg.MarkErased,
 	})
 	st.ExpireJob, consumers.DeclareFailureTasks = q.expireJob, q.failures.declareTasks
-	consumers.DeclareOptions = q.declareOptions
+	consumers.DeclareOptions, consumers.CheckFilters = q.declareOptions, q.limits.checkFilters
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
 	return q
 }
@@ -129,7 +132,9 @@ func (q *Queue) Configure() {
 	q.history.Configure()
 	q.batches.applyConfig()
 	q.stream.Target.UseJobs(&publishHook{replacer{q}, members{q.batches}})
-	q.stats.table.SetNamer(stats.NewNamer(q.stream.Config().Subjects, q.stream.Config().JobQueue()))
+	namer := stats.NewNamer(q.stream.Config().Subjects, q.stream.Config().JobQueue())
+	q.stats.table.SetNamer(namer)
+	q.limits.store.SetNamer(namer)
 	deadLetter := q.deadLetters.TargetName() != ""
 	keyPriority := q.stream.Config().JobQueue().KeyPriority
 	if deadLetter != q.hasDeadLetterStream || keyPriority != q.keyPriority {
@@ -172,6 +177,7 @@ func (q *Queue) Reload() {
 	q.unflushed = nil
 	q.labels.Reload()
 	q.tenants.Reload()
+	q.limits.store.Reload()
 	q.options.Reload()
 	q.ids.Reload()
 	q.loadRestore()

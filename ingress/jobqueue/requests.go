@@ -59,6 +59,7 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	info.HasOutput = x.queue.outputs.store.Has(job.Seq)
 	if m := x.queue.plannedMessage(job.Seq); m != nil {
 		job.Declared = x.queue.declaredLimits(m)
+		x.queue.limits.assignValue(m.Subject, job)
 	}
 	j := x.queue.consumerWithJob(info.Subject, job)
 	if j == nil {
@@ -90,6 +91,9 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 		info.HeldBy = j.heldBy(job, now)
 		if info.HeldBy == jsapi.HeldByHold {
 			info.HeldUntil = jobs.Timestamp(j.scheduler.HeldUntil(job.Tenant))
+		}
+		if info.HeldBy == jsapi.HeldByLimit {
+			x.queue.limits.describeJob(info, job, j.scheduler)
 		}
 		j.describeTenantLimit(info, job)
 	default:

@@ -58,6 +58,7 @@ func (j *jobConsumer) transferJob(subject string, job *jobs.Job) bool {
 	case nil:
 		j.scheduler.Remove(job, j.queue.now())
 	default:
+		j.queue.limits.assignValue(subject, job)
 		j.scheduler.Transfer(job, to.scheduler, j.queue.now())
 		to.noteAdoptedDead()
 		to.recordAndRequestDispatch()
@@ -88,6 +89,7 @@ func (j *jobConsumer) transferRequeued() {
 func (q *Queue) readJob(seq uint64) (job jobs.Job) {
 	if m := q.plannedMessage(seq); m != nil {
 		job, _ = q.rules.Read(m)
+		q.limits.assignValue(m.Subject, &job)
 	}
 	return job
 }

@@ -36,6 +36,7 @@ func (q *Queue) Stored(m *record.Message) {
 		q.debounceRows().Continue(&job, began)
 	}
 	if j != nil {
+		q.limits.assignValue(m.Subject, &job)
 		j.scheduler.Add(&job, q.now())
 		if job.At != 0 {
 			j.postponeIfEarly(m)

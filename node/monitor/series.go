@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -32,6 +33,8 @@ const (
 	consumerRunnable
 	consumerHolds
 	jobsByState
+	limitRunning
+	limitWaiting
 	seriesOmitted
 	groupsOmitted
 	statsOmitted
@@ -78,6 +81,14 @@ func (b *seriesBuilder) addConsumers(s *engine.StreamReport, now time.Time) {
 		samples = appendConsumer(samples[:0], c, now)
 		if b.admit(len(samples)) {
 			b.addSamples(samples, account, label("consumer", c.Name), stream)
+		}
+		for _, name := range slices.Sorted(maps.Keys(c.Limits)) {
+			load := c.Limits[name]
+			samples = append(samples[:0],
+				sample{gauge: limitRunning, value: float64(load.Running)}, sample{gauge: limitWaiting, value: float64(load.Waiting)})
+			if b.admit(len(samples)) {
+				b.addSamples(samples, account, label("consumer", c.Name), label("limit", name), stream)
+			}
 		}
 	}
 }

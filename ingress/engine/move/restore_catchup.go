@@ -2,14 +2,15 @@ package move
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/tasklimits"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/tenants"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -21,8 +22,8 @@ import (
 // This file stores what a restored queue needs to catch up, and reports when it has done so; see package restored.
 
 const (
-	// tenantsPerPage is how many tenants' settings are read at once.
-	tenantsPerPage = 256
+	// settingsPerPage is how many settings of tenants or limits are read at once.
+	settingsPerPage = 256
 	// catchUpPoll is the time in which a queue must advance, or the command starts to count its --timeout.
 	catchUpPoll = 50 * time.Millisecond
 )
@@ -55,9 +56,12 @@ func (r *restore) storeErasures(ctx context.Context) error {
 	return erasure.Store(ctx, r.m.cfg.Meta, r.Account, r.queue.Name, marks)
 }
 
-// prepareCatchUp stores the settings of the replaced queue's tenants, and the state that makes the queue catch up.
+// prepareCatchUp stores the limits of the replaced queue and its tenants' settings, and the state that makes the queue catch up.
 func (r *restore) prepareCatchUp(ctx context.Context) error {
 	if err := r.copyTenants(ctx); err != nil {
+		return err
+	}
+	if err := r.copyLimits(ctx); err != nil {
 		return err
 	}
 	saved, err := r.m.readRestored(r.queueID())
@@ -77,24 +81,55 @@ func (r *restore) prepareCatchUp(ctx context.Context) error {
 }
 
 func (r *restore) copyTenants(ctx context.Context) error {
-	id := r.queueStream().replaces.id
 	from, to := tenants.SettingsKeys()
-	for from = restored.StoredKey(from); id != 0 && from != nil; {
-		var rows []restored.Row
-		var invalid error
-		resume, err := r.m.cfg.Store.JobRows(id, from, restored.StoredKey(to), tenantsPerPage, func(_, value []byte) bool {
+	return r.eachPageOfReplaced(from, to, func(rows []restored.Row) error {
+		for i, row := range rows {
 			var settings jsapi.TenantSettings
-			invalid = json.Unmarshal(value, &settings)
-			rows = append(rows, restored.TenantRow(&settings))
-			return invalid == nil
-		})
-		if err := cmp.Or(err, invalid); err != nil {
-			return fmt.Errorf("reading the tenants of the existing queue: %w", err)
+			if err := json.Unmarshal(row.Value, &settings); err != nil {
+				return fmt.Errorf("reading the tenants of the existing queue: %w", err)
+			}
+			rows[i] = restored.TenantRow(&settings)
 		}
-		if err := r.storeQueueRows(ctx, rows); err != nil {
+		return r.storeQueueRows(ctx, rows)
+	})
+}
+
+// copyLimits replaces the limits of the backup with those of the existing queue, if that has any. A mixture could give a
+// task two limits.
+func (r *restore) copyLimits(ctx context.Context) error {
+	from, to := tasklimits.Keys()
+	deleteSaved := sync.OnceValue(func() error {
+		return r.write(ctx, func(p *plan.Planner) {
+			p.Builder().JobRow(r.queueID(), command.JobDeleteRange, string(restored.StoredKey(from)), restored.StoredKey(to))
+		})
+	})
+	return r.eachPageOfReplaced(from, to, func(rows []restored.Row) error {
+		if err := deleteSaved(); err != nil {
 			return err
 		}
+		return r.storeQueueRows(ctx, rows)
+	})
+}
+
+// eachPageOfReplaced visits the rows of the existing queue in a range, if there is such a queue. No page is empty.
+func (r *restore) eachPageOfReplaced(from, to []byte, visit func([]restored.Row) error) error {
+	id, prefix := r.queueStream().replaces.id, len(restored.StoredKey(nil))
+	for from = restored.StoredKey(from); id != 0 && from != nil; {
+		var rows []restored.Row
+		resume, err := r.m.cfg.Store.JobRows(id, from, restored.StoredKey(to), settingsPerPage, func(key, value []byte) bool {
+			rows = append(rows, restored.Row{Key: bytes.Clone(key[prefix:]), Value: bytes.Clone(value)})
+			return true
+		})
+		if err != nil {
+			return fmt.Errorf("reading the settings of the existing queue: %w", err)
+		}
 		from = bytes.Clone(resume)
+		if len(rows) == 0 {
+			continue
+		}
+		if err := visit(rows); err != nil {
+			return err
+		}
 	}
 	return nil
 }

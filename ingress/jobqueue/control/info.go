@@ -53,6 +53,10 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 	if !valid {
 		return badRequest("invalid %s: use a number of bytes", hdrMaxResult)
 	}
+	var err *jsapi.Error
+	if o.caller, err = callerOf(call); err != nil {
+		return err
+	}
 	if req.Seqs != nil {
 		o.search = &outcomeSearch{queue: q, asked: req.Seqs, limit: replySpace(call), watch: o.addWatch}
 		o.search.maxResult = o.maxResult
@@ -92,6 +96,7 @@ type infoOp struct {
 	withDescendants bool           // that CANCEL includes the descendants
 	wholeData       bool           // see infoRequest.Data
 	maxResult       int            // see hdrMaxResult
+	caller          uint64         // see hdrCaller
 	search          *outcomeSearch // for a request with "seqs"
 	follower        *follower      // for a request with "output_after"
 
@@ -210,10 +215,13 @@ func (o *infoOp) lookupTarget() (pending bool) {
 	}
 	if m := o.lookupJob(); m != nil {
 		o.final, o.death = nil, nil // a rebuild may have undone the end
+		if o.caller != 0 && !o.info.State.Final() {
+			o.err = o.queue.env.Limits.CheckWait(o.caller, o.info)
+		}
 		if o.queue.awaitsLetter(o.info) {
 			o.death = o.info
 		}
-		return o.death != nil || !o.info.State.Final()
+		return o.err == nil && (o.death != nil || !o.info.State.Final())
 	}
 	if o.info == nil && o.final != nil {
 		o.info, o.err = o.final, nil

@@ -118,7 +118,8 @@ func (o *listOp) pageComplete() bool {
 	case o.req.View == jsapi.JobViewNext:
 		return o.work >= o.limit()
 	}
-	return len(o.page.Jobs)+len(o.page.Tenants)+len(o.page.Removals) >= o.limit() || o.work >= jsapi.MaxJobListScan ||
+	return len(o.page.Jobs)+len(o.page.Tenants)+len(o.page.Values)+len(o.page.Removals) >= o.limit() ||
+		o.work >= jsapi.MaxJobListScan ||
 		o.bytes >= plan.StepBytes ||
 		o.data >= maxListData
 }
@@ -131,6 +132,8 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 		return o.endedSource(req.State, o.addEnded)
 	case req.View == jsapi.JobViewTenants:
 		return o.tenantSource()
+	case req.View == jsapi.JobViewLimits:
+		return o.limitSource()
 	case req.View == jsapi.JobViewRemovals:
 		return o.removalSource
 	case req.View == jsapi.JobViewAsks:

@@ -122,6 +122,7 @@ type Env struct {
 	Index    Index
 	History  History
 	Removals Removals
+	Limits   Limits
 	Letters  *deadletter.Queue
 	// Batches is only read.
 	Batches *batches.Set

@@ -15,6 +15,9 @@ const maxSearchedTenants = 20_000
 
 // checkView rejects an unknown view, and the fields that a view would ignore.
 func checkView(req *jsapi.JobListRequest) *jsapi.Error {
+	if req.View != jsapi.JobViewLimits && (req.Name != "" || req.Value != nil) {
+		return badRequest(`"name" and "value" need the view "limits"`)
+	}
 	accepted := jsapi.JobListRequest{View: req.View}
 	var isValid bool
 	var rule string
@@ -39,6 +42,10 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 	case jsapi.JobViewTenants:
 		accepted.Tenant, accepted.From, accepted.Limit = req.Tenant, req.From, req.Limit
 		isValid, rule = *req == accepted, `accepts only "tenant", "from" and "limit"`
+	case jsapi.JobViewLimits:
+		accepted.Name, accepted.Value, accepted.From, accepted.Limit = req.Name, req.Value, req.From, req.Limit
+		isValid = *req == accepted && (req.Name != "" || req.Value == nil)
+		rule = `accepts only "name", "from" and "limit", and with a name "value"`
 	case jsapi.JobViewRemovals:
 		accepted.From, accepted.Limit = req.From, req.Limit
 		isValid, rule = *req == accepted, `accepts only "from" and "limit"`
@@ -46,7 +53,7 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 		isValid, rule = req.State == "", `takes no "state"`
 	default:
 		return badRequest(`invalid "view" %.64q: use pending, ended, summary, retrying, failing, asks, next, counts, id, `+
-			`tenants or removals`, req.View)
+			`tenants, limits or removals`, req.View)
 	}
 	if !isValid {
 		return badRequest("the view %q %s", req.View, rule)

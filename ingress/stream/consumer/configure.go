@@ -60,6 +60,9 @@ func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
 	if len(changes.Release) > 0 {
 		filters, bad := declare.ReleaseTasks(st.Config(), e.cfg, changes.Release)
 		if bad == nil {
+			bad = st.CheckFilters(e.cfg)
+		}
+		if bad == nil {
 			e.moveJobs, bad = e.c.jobs.PrepareRelease(filters)
 		}
 		if bad != nil {

@@ -84,6 +84,9 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 		env.StoredMetadata = old.cfg.Metadata
 	}
 	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, env)
+	if bad == nil && st.isJobQueue() {
+		bad = st.CheckFilters(cfg)
+	}
 	if bad != nil {
 		o.err = bad
 		return st.DependsOn()

@@ -51,6 +51,8 @@ type Set struct {
 	DeclareFailureTasks func(changes declare.FailureTasks) (declare.FailureTasks, *jsapi.Error)
 	// DeclareOptions is set with it too. It plans the changes.
 	DeclareOptions func(changes declare.TaskOptions) *jsapi.Error
+	// CheckFilters is set with it too. It rejects a new or changed consumer that would split the tasks of a limit.
+	CheckFilters func(cfg *jsapi.ConsumerConfig) *jsapi.Error
 
 	scheduler  *Scheduler
 	out        Sender
