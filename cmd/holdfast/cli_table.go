@@ -5,6 +5,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/demo"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/job"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/limit"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/offline"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/outbox"
@@ -23,6 +24,7 @@ type cli struct {
 	Job      job.Command           `cmd:"" help:"Add, find, inspect, wait for, cancel, finish and reschedule jobs and batches."`
 	Schedule queue.ScheduleCommand `cmd:"" help:"Create, list, run, pause and delete recurring jobs."`
 	Tenant   tenant.Command        `cmd:"" help:"List the tenants of a queue, give them limits of their own, pause them and erase them."`
+	Limit    limit.Command         `cmd:"" help:"Limit how many jobs of some tasks run at once or start per period, for each value of a label."`
 	Outbox   outbox.Command        `cmd:"" help:"Publish the jobs that applications insert into a PostgreSQL table."`
 	HTTP     gateway.Command       `cmd:"" name:"http" help:"Serve the HTTP API, with which any program can enqueue, await, signal and follow jobs."`
 	Link     gateway.LinkCommand   `cmd:"" help:"Print a signed link, which permits one kind of request to the HTTP API without a login."`

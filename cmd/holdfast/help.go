@@ -38,7 +38,7 @@ func commandHeading(name string) string {
 	switch name {
 	case "serve", "dev", "queue add", "work", "job add", "job info", "demo":
 		return "Get started:"
-	case "queue", "tenant":
+	case "queue", "tenant", "limit":
 		return "Manage queues:"
 	case "job", "schedule":
 		return "Manage jobs and schedules:"

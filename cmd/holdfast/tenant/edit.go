@@ -6,38 +6,10 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"strconv"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// The words that a limit can have in place of a value.
-const (
-	unlimited = "unlimited"
-	inherited = "default"
-)
-
-// A number is a flag's value as JOB.CONFIGURE takes it: 0 inherits, and -1 is no limit.
-type number struct {
-	value int
-	given bool
-}
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (n *number) UnmarshalText(text []byte) error {
-	value, err := strconv.Atoi(string(text))
-	switch {
-	case string(text) == inherited:
-		value = 0
-	case string(text) == unlimited:
-		value = -1
-	case err != nil || value < 1:
-		return fmt.Errorf("%.64q is not a number above 0, %s or %s", text, unlimited, inherited)
-	}
-	*n = number{value, true}
-	return nil
-}
 
 func (r *ref) run(p *natsclient.Process, command func(context.Context, *natsclient.Client) error) error {
 	return run(p, &r.Client, r.Queue, command)
@@ -86,14 +58,14 @@ func (r *ref) checkNewName(ctx context.Context, c *natsclient.Client) error {
 // patch returns nil if no setting is given.
 func (e *editCmd) patch() (patch map[string]any) {
 	patch = map[string]any{}
-	for key, n := range map[string]number{
+	for key, n := range map[string]natsclient.Number{
 		"max_running": e.MaxRunning, "burst": e.Burst, "weight": e.Weight, "max_jobs": e.MaxJobs,
 	} {
-		if n.given {
-			patch[key] = n.value
+		if n.Given {
+			patch[key] = n.Value
 		}
 	}
-	if e.Rate == inherited {
+	if e.Rate == natsclient.Inherited {
 		patch["rate"] = nil
 	} else if e.Rate != "" {
 		patch["rate"] = string(e.Rate)
@@ -112,9 +84,9 @@ func (e *editCmd) Validate() error {
 		return errors.New("--reset removes the settings, so it takes no others")
 	case empty && !e.Reset:
 		return errors.New("give --max-running, --rate, --burst, --weight, --max-jobs or --reset")
-	case e.Burst.value < 0 || e.Weight.value < 0:
+	case e.Burst.Value < 0 || e.Weight.Value < 0:
 		return errors.New("--burst and --weight cannot be unlimited; give a number, or default")
-	case e.Service != "" && (e.Weight.given || e.MaxJobs.given):
+	case e.Service != "" && (e.Weight.Given || e.MaxJobs.Given):
 		return errors.New("--weight and --max-jobs cover the whole queue; set them without --service")
 	}
 	return nil

@@ -31,14 +31,14 @@ type infoCmd struct {
 }
 
 type editCmd struct {
-	Ref        ref              `embed:""`
-	MaxRunning number           `once:"" placeholder:"N" help:"Most jobs that run at once, or unlimited, or default for the queue's --tenant-max-running."`
-	Rate       natsclient.Value `once:"" placeholder:"COUNT/PERIOD" help:"Most deliveries per period, such as 100/1m, or unlimited, or default for the queue's --tenant-rate."`
-	Burst      number           `once:"" placeholder:"N" help:"Most jobs that start at once under the rate, or default for the queue's --tenant-burst."`
-	Weight     number           `once:"" placeholder:"N" help:"Share of the workers beside other busy tenants, 1 to 100. The default is 1."`
-	MaxJobs    number           `once:"" placeholder:"N" help:"Reject publishes while this many jobs are stored, or unlimited, or default for the queue's --tenant-max-jobs."`
-	Service    natsclient.Value `once:"" placeholder:"NAME" help:"Apply --max-running, --rate and --burst to this service instead of the default workers."`
-	Reset      bool             `help:"Remove all limits and the weight. A pause stays. With --service, remove only the limits for that service."`
+	Ref        ref               `embed:""`
+	MaxRunning natsclient.Number `once:"" placeholder:"N" help:"Most jobs that run at once, or unlimited, or default for the queue's --tenant-max-running."`
+	Rate       natsclient.Value  `once:"" placeholder:"COUNT/PERIOD" help:"Most deliveries per period, such as 100/1m, or unlimited, or default for the queue's --tenant-rate."`
+	Burst      natsclient.Number `once:"" placeholder:"N" help:"Most jobs that start at once under the rate, or default for the queue's --tenant-burst."`
+	Weight     natsclient.Number `once:"" placeholder:"N" help:"Share of the workers beside other busy tenants, 1 to 100. The default is 1."`
+	MaxJobs    natsclient.Number `once:"" placeholder:"N" help:"Reject publishes while this many jobs are stored, or unlimited, or default for the queue's --tenant-max-jobs."`
+	Service    natsclient.Value  `once:"" placeholder:"NAME" help:"Apply --max-running, --rate and --burst to this service instead of the default workers."`
+	Reset      bool              `help:"Remove all limits and the weight. A pause stays. With --service, remove only the limits for that service."`
 }
 
 type pauseCmd struct {

@@ -62,15 +62,8 @@ func describeRow(w io.Writer, t *jsapi.TenantInfo, defaults *jsapi.TenantSetting
 		notes = append(notes, "limits for "+strings.Join(slices.Sorted(maps.Keys(t.Services)), " and "))
 	}
 	natsclient.Line(w, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%s\t%s", t.Tenant, t.Running, t.Queued,
-		limitText(cmp.Or(t.MaxRunning, defaults.MaxRunning)), cmp.Or(t.Rate, defaults.Rate, unlimited),
-		cmp.Or(t.Burst, defaults.Burst, 1), max(t.Weight, 1), limitText(maxJobs), strings.Join(notes, ", "))
-}
-
-func limitText(n int) string {
-	if n < 1 {
-		return unlimited
-	}
-	return strconv.Itoa(n)
+		natsclient.LimitText(cmp.Or(t.MaxRunning, defaults.MaxRunning)), cmp.Or(t.Rate, defaults.Rate, natsclient.Unlimited),
+		cmp.Or(t.Burst, defaults.Burst, 1), max(t.Weight, 1), natsclient.LimitText(maxJobs), strings.Join(notes, ", "))
 }
 
 // Run shows one tenant.
@@ -103,7 +96,7 @@ func (r *ref) show(ctx context.Context, c *natsclient.Client) error {
 		}
 		natsclient.Line(w, "Load\t%s", describeLoad(info))
 		natsclient.Line(w, "Weight\t%s", setting(info.Weight, 1, strconv.Itoa))
-		maxJobs := setting(info.MaxJobs, defaults.MaxJobs, limitText)
+		maxJobs := setting(info.MaxJobs, defaults.MaxJobs, natsclient.LimitText)
 		if info.Jobs != nil {
 			maxJobs += fmt.Sprintf(", of which %d are used", *info.Jobs)
 		}
@@ -122,11 +115,11 @@ func (r *ref) describeHold(c *natsclient.Client, info *jsapi.TenantInfo) string 
 }
 
 func describeLimits(w io.Writer, own, defaults jsapi.TenantLimits) {
-	natsclient.Line(w, "Max running\t%s", setting(own.MaxRunning, defaults.MaxRunning, limitText))
+	natsclient.Line(w, "Max running\t%s", setting(own.MaxRunning, defaults.MaxRunning, natsclient.LimitText))
 	natsclient.Line(
 		w,
 		"Rate\t%s",
-		setting(own.Rate, defaults.Rate, func(rate string) string { return cmp.Or(rate, unlimited) }),
+		setting(own.Rate, defaults.Rate, func(rate string) string { return cmp.Or(rate, natsclient.Unlimited) }),
 	)
 	natsclient.Line(w, "Burst\t%s", setting(own.Burst, max(defaults.Burst, 1), strconv.Itoa))
 }
