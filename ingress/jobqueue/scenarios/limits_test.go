@@ -1,6 +1,7 @@
 package scenarios_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -43,7 +44,7 @@ func TestALimitKeepsItsSlotsAndShowsItsWaitingJobs(t *testing.T) {
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.publishToSites("acme", "x", "x")
 		n.Replan(func() {
-			n.Send(jsapi.DefaultPrefix+".JOB.CONFIGURE.S", nil, `{"limits":{"sites":{"tasks":["a"],"by":"site","max_running":1}}}`)
+			n.Call("JOB.CONFIGURE.S", `{"limits":{"sites":{"tasks":["a"],"by":"site","max_running":1}}}`)
 		})
 		n.publishToSites("other", "x")
 		n.publishToSites("acme", "y")
@@ -96,7 +97,7 @@ func TestATenantWhoseJobsAllWaitForALimitIsListedAndErased(t *testing.T) {
 		if n.ConsumerInfo("W").NoWorker() {
 			t.Error("the consumer asks for a worker")
 		}
-		n.Call("JOB.BULK.S", m{"action": "cancel", "erase": true, "tenant": "acme", "seqs": []int{1, 2, 3}})
+		must[jsapi.Response](n, "JOB.BULK.S", m{"action": "cancel", "erase": true, "tenant": "acme", "seqs": []int{1, 2, 3}})
 		if page := n.listLimits(m{"name": "sites"}); len(page.Values) > 0 || page.Limits[0].Waiting > 0 || n.tenantInfo("acme").Queued > 0 {
 			t.Errorf("the erasure has left %+v", page)
 		}
@@ -182,7 +183,7 @@ func TestServicesShareTheSlotsOfALimitAndCannotSplitIt(t *testing.T) {
 		n.PublishJob("s.a")
 		n.PublishJob("s.b")
 		first := n.Fetch(9)[0]
-		n.WantError(n.Request("JOB.DECLARE.S", m{"service": "gpu", "tasks": []string{"a"}}), jsapi.CodeBadRequest, split)
+		n.WantError(n.requestJob("DECLARE", m{"service": "gpu", "tasks": []string{"a"}}), jsapi.CodeBadRequest, split)
 		n.declareService("gpu", "a", "b")
 		pull := n.Pull("gpu", `{"batch":1}`)
 		n.WantNoReply(pull, "while the default consumer has the slot")
@@ -190,8 +191,8 @@ func TestServicesShareTheSlotsOfALimitAndCannotSplitIt(t *testing.T) {
 		if got := n.Seqs(n.Deliveries(pull)); !slices.Equal(got, []uint64{2}) {
 			t.Errorf("the service got the jobs %v", got)
 		}
-		n.WantError(n.Request("JOB.CONFIGURE.S", m{"service": "gpu", "release": []string{"a"}}), jsapi.CodeBadRequest, split)
-		n.WantError(n.Request("JOB.CONFIGURE.S", m{"limits": m{"llm": m{"tasks": []string{"a", "c"}}}}), jsapi.CodeBadRequest, split)
+		n.WantError(n.requestJob("CONFIGURE", m{"service": "gpu", "release": []string{"a"}}), jsapi.CodeBadRequest, split)
+		n.WantError(n.requestJob("CONFIGURE", m{"limits": m{"llm": m{"tasks": []string{"a", "c"}}}}), jsapi.CodeBadRequest, split)
 	})
 }
 
@@ -286,13 +287,22 @@ func TestBadLimitsAreRejected(t *testing.T) {
 			"more than 256 values":  {"sites": m{"values": tooMany}},
 			"the limit has no valu": {"sites": m{"by": nil, "values": m{"x": m{}}}},
 		} {
-			n.WantError(n.Request("JOB.CONFIGURE.S", m{"limits": limits}), jsapi.CodeBadRequest, problem)
+			n.WantError(n.requestJob("CONFIGURE", m{"limits": limits}), jsapi.CodeBadRequest, problem)
 		}
 		_, full := numbered(31)
 		n.configureQueue(m{"limits": full})
-		n.WantError(n.Request("JOB.CONFIGURE.S", m{"limits": m{"more": m{"tasks": []string{"z"}}}}), jsapi.CodeStreamStoreFailed, "32 limits")
-		n.WantError(n.Request("JOB.CONFIGURE.S", m{"limits": full, "service": "W"}), jsapi.CodeBadRequest, "whole queue")
-		n.WantError(n.Request("JOB.LIST.S", m{"view": "limits", "name": "typo"}), jsapi.CodeNoMessageFound, "no limit")
-		n.WantError(n.Request("JOB.LIST.S", m{"name": "sites"}), jsapi.CodeBadRequest, "need the view")
+		n.WantError(n.requestJob("CONFIGURE", m{"limits": m{"more": m{"tasks": []string{"z"}}}}), jsapi.CodeStreamStoreFailed, "32 limits")
+		n.WantError(n.requestJob("CONFIGURE", m{"limits": full, "service": "W"}), jsapi.CodeBadRequest, "whole queue")
+		n.WantError(n.requestJob("LIST", m{"view": "limits", "name": "typo"}), jsapi.CodeNoMessageFound, "no limit")
+		n.WantError(n.requestJob("LIST", m{"name": "sites"}), jsapi.CodeBadRequest, "need the view")
 	})
+}
+
+func (n *node) requestJob(verb string, req m) (inbox string) {
+	n.T.Helper()
+	body, err := json.Marshal(req)
+	if err != nil {
+		n.T.Fatal(err)
+	}
+	return n.sendJobCall(verb, string(body))
 }
