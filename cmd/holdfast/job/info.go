@@ -1,10 +1,12 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -253,10 +255,34 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 	case jsapi.HeldByHold:
 		return "A worker has put its tenant or its consumer on hold, as for an upstream's limit. See: " +
 			queueCommand("info")
+	case jsapi.HeldByLimit:
+		return q.explainLimit(cmp.Or(job.Limit, &jsapi.JobLimit{}))
 	case jsapi.HeldByTenantPaused:
 		return "Its tenant is paused. To resume it: " + q.CommandLine("holdfast", "tenant", "resume", q.name, job.Tenant)
 	default:
 		return explainOtherHold(job)
+	}
+}
+
+// explainLimit explains a job that waits for the limit of its task.
+func (q *queue) explainLimit(limit *jsapi.JobLimit) string {
+	subject, names := fmt.Sprintf("The limit %q", limit.Name), []string{q.name, limit.Name}
+	if limit.Value != "" {
+		subject, names = fmt.Sprintf("The value %q of the limit %q", limit.Value, limit.Name), append(names, limit.Value)
+	}
+	command := func(verb string, flags ...string) string {
+		return q.CommandLine(slices.Concat([]string{"holdfast", "limit", verb}, names, flags)...)
+	}
+	switch limit.Bound {
+	case jsapi.BoundPaused:
+		return subject + " is paused. See: " + command("ls")
+	case jsapi.BoundHold:
+		return subject + " is on hold at a worker's request. To end the hold: " + command("resume")
+	case jsapi.BoundMaxRunning:
+		return fmt.Sprintf("%s runs as many jobs as it may, which is %s. To raise that: %s",
+			subject, limit.Setting, command("edit", "--max-running", "N"))
+	default:
+		return fmt.Sprintf("%s has used its rate of %s. To raise it: %s", subject, limit.Setting, command("edit", "--rate", "RATE"))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -41,6 +42,9 @@ type action struct {
 	// Batch, of Tenant, is cancelled. A lift ends the hold of Tenant in Consumer.
 	Batch  string `json:"batch"`
 	Tenant string `json:"tenant"`
+	// Limit is paused or resumed, or with LimitValue one of its values.
+	Limit      string  `json:"limit"`
+	LimitValue *string `json:"limit_value"`
 	// Children makes the cancel of a job or a batch include the descendants.
 	Children bool `json:"children"`
 	// Result is that of a finished or skipped job. Replace changes the result of one that is done.
@@ -280,6 +284,9 @@ func (act *action) buildRequest(name string) (subject string, request any, err e
 	case "pause-tenant", "resume-tenant":
 		patches := map[string]any{act.Tenant: map[string]bool{"paused": name == "pause-tenant"}}
 		return on(jsapi.VerbJobConfigure), map[string]any{"tenants": patches}, nil
+	case "pause-limit", "resume-limit":
+		patch := map[string]any{"paused": name == "pause-limit"}
+		return on(jsapi.VerbJobConfigure), jobclient.LimitChanges(act.Limit, act.LimitValue, patch), nil
 	case "pause", "resume":
 		return on(jsapi.VerbConsumerPause) + "." + act.Consumer, act.pauseRequest(name), checkName("consumer", act.Consumer)
 	}

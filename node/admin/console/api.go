@@ -58,6 +58,7 @@ func (a *api) endpoints() map[string]endpoint {
 		"GET tasks":          a.requireUnlocked(a.limitReaders(a.listTasks)),
 		"GET workers":        a.requireUnlocked(a.limitReaders(a.listWorkers)),
 		"GET tenants":        a.requireUnlocked(a.limitReaders(a.listTenants)),
+		"GET limits":         a.requireUnlocked(a.limitReaders(a.listLimits)),
 		"GET asks":           a.requireUnlocked(a.limitReaders(a.listAsks)),
 		"GET messages":       a.requireUnlocked(a.limitReaders(a.listMessages)),
 		"GET job":            a.requireUnlocked(a.limitReaders(a.getJob)),

@@ -12,6 +12,7 @@
 //	GET  tasks               the outcomes and times of a queue's tasks: account, stream, since
 //	GET  workers             its workers, with their running jobs: account, stream
 //	GET  tenants             its busiest tenants, with their load and limits: account, stream, tenant
+//	GET  limits              the limits of its tasks, and the busiest values of one: account, stream, limit
 //	GET  messages            a page of previews: account, stream, from, filter
 //	GET  job                 one job with its info, or null: account, stream, seq, from, follow
 //	GET  output              a page of its values and log lines: account, stream, seq, after
@@ -33,7 +34,7 @@
 //	POST schedule            run, pause, resume or delete a schedule: action, name, tenant
 //	POST add, rerun          store a job: see newJob, or the seq of one that has ended
 //	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, reset, pause, resume, lift,
-//	     pause-tenant, resume-tenant: see action
+//	     pause-tenant, resume-tenant, pause-limit, resume-limit: see action
 //
 // Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so
 // they work from any node and obey the stream's settings. They are rejected while Session.Locked is set. A request whose

@@ -63,6 +63,8 @@ type row struct {
 	Paused    int    `json:"paused"` // of the consumers
 	// PausedTenants is the highest number of paused tenants that have jobs in one consumer.
 	PausedTenants int `json:"paused_tenants,omitempty"`
+	// Limited is set if jobs wait for a limit.
+	Limited bool `json:"limited,omitempty"`
 	// Held is set if a consumer has a hold.
 	Held bool `json:"held,omitempty"`
 	// NoWorker is set if a consumer has ready jobs and no worker.
@@ -220,6 +222,9 @@ func newRow(s, letters *engine.StreamReport, now time.Time) row {
 		r.NoWorker = r.NoWorker || c.NoWorker()
 		r.Held = r.Held || c.Holds != nil
 		r.PausedTenants = max(r.PausedTenants, c.PausedTenants)
+		for _, load := range c.Limits {
+			r.Limited = r.Limited || load.Waiting > 0
+		}
 		if c.Paused {
 			r.Paused++
 		}

@@ -163,6 +163,12 @@ export function situation(queue, job) {
       job.due && ". The next try is ", job.due && moment(job.due)];
   }
   if (job.held_by === "hold" && job.held_until) return ["Held back at a worker's request, and continues ", moment(job.held_until)];
+  if (job.held_by === "limit" && job.limit) {
+    const { name: limit, value, bound, setting } = job.limit;
+    const cause = { paused: "is paused", hold: "is on hold", max_running: `runs its maximum of ${setting}`, rate: `has used its rate of ${setting}` }[bound];
+    return ["Waits for the limit ", h("a", { href: address("queue", queue, { tab: "limits", limit }) }, name(limit)),
+      value && ", whose value ", value ? name(value) : ", which", ` ${cause}`, job.held_until && ". That ends ", job.held_until && moment(job.held_until)];
+  }
   if (job.quota) return ["Waits for a full quota: ", name(job.quota)];
   if (job.paused) return ["Paused"];
   // The time has passed since the job was read.

@@ -10,7 +10,7 @@ import { record, withHistory } from "./history.js";
 import { holdsOf } from "./holds.js";
 import { periodCharts } from "./periods.js";
 import { poll } from "./poll.js";
-import { byState, isJobQueue, onlyPausedAreReady, tags } from "./queues.js";
+import { byState, isJobQueue, onlyLimitedAreReady, onlyPausedAreReady, tags } from "./queues.js";
 import { tabbedLists } from "./tabs.js";
 import { actionButton, badge, button, count, empty, name, notice, pager, table } from "./widgets.js";
 
@@ -49,6 +49,7 @@ const facts = (queue) => [
 /** @param {QueueDetail} queue */
 function describeReady(queue) {
   if (onlyPausedAreReady(queue)) return `The ready jobs belong to ${queue.paused_tenants === 1 ? "a paused tenant" : "paused tenants"}`;
+  if (onlyLimitedAreReady(queue)) return "The ready jobs wait for a limit";
   return `The oldest ready job has waited ${duration(queue.ready_age)}${queue.paused_tenants ? ", apart from those of paused tenants" : ""}`;
 }
 

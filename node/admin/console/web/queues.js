@@ -34,11 +34,18 @@ export const byState = ({ waiting, blocked, dependent, delayed, running }) =>
 export const onlyPausedAreReady = (queue) => byState(queue).ready > 0 && queue.ready_age === 0 && Boolean(queue.paused_tenants);
 
 /**
+ * Nor do the jobs that wait for a limit.
+ * @param {Row} queue
+ */
+export const onlyLimitedAreReady = (queue) => byState(queue).ready > 0 && queue.ready_age === 0 && Boolean(queue.limited);
+
+/**
  * How long the oldest ready job has waited. Other streams know only the age of their oldest message.
  * @param {Row} queue
  */
 function oldest(queue) {
   if (onlyPausedAreReady(queue)) return h("span", { class: "muted", title: "The ready jobs belong to paused tenants" }, "paused");
+  if (onlyLimitedAreReady(queue)) return h("span", { class: "muted", title: "The ready jobs wait for a limit" }, "limited");
   if (isJobQueue(queue) && byState(queue).ready > 0) return duration(queue.ready_age);
   const stored = !isJobQueue(queue) && byState(queue).ready > 0;
   return h("span", { class: "muted", title: stored && "The age of the oldest message" }, stored ? `${duration(queue.age)} old` : "–");

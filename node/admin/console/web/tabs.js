@@ -15,6 +15,7 @@ import { removalPanel } from "./removals.js";
 import { finish } from "./results.js";
 import { cancelSchedules } from "./schedules.js";
 import { taskPanel } from "./tasks.js";
+import { limitPanel } from "./limits.js";
 import { tenantPanel } from "./tenants.js";
 import { actionButton, address, badge, button, choice, empty, name, setParams } from "./widgets.js";
 import { workerPanel } from "./workers.js";
@@ -41,6 +42,7 @@ const parameters = {
   found: common,
   tasks: ["since"],
   tenants: ["tenant", "paused"],
+  limits: ["limit"],
   asks: ["tenant"],
   workers: /** @type {string[]} */ ([]),
   removals: /** @type {string[]} */ ([]),
@@ -138,7 +140,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     if (!isJobQueue(queue)) return "messages";
     if (tab === "schedules") return tab;
     if (params.get("job") || (params.get("text") && !tab && !params.get("state"))) return "found";
-    if (tab === "tasks" || tab === "workers" || tab === "tenants" || tab === "asks" || tab === "removals") return tab;
+    if (tab === "tasks" || tab === "workers" || tab === "tenants" || tab === "limits" || tab === "asks" || tab === "removals") return tab;
     return tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
   }
 
@@ -187,6 +189,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     if (tab === "asks") return [askPanel(queue, query, shown)];
     if (tab === "removals") return [removalPanel(queue, shown, refreshQueue)];
     if (tab === "workers") return [workerPanel(queue, shown)];
+    if (tab === "limits") return [limitPanel(queue, query, shown)];
     if (tab === "tenants") return [tenantPanel(queue, query, shown, go, refreshQueue)];
     const list = (/** @type {Source} */ source) => pagedList(queue, source, refreshQueue);
     /** @type {(title: string, panel: Panel) => Panel} */
@@ -221,7 +224,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     /** @type {(tab: string, text: string, n?: number) => HTMLElement} */
     const tab = (tab, text, n) => counted(text, tab === current, { tab, ...cleared }, n, tab === "dead");
     patch(tabs, jobs ? tab("stored", "Jobs", queue.jobs) : tab("messages", "Messages", queue.messages),
-      jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"), jobs && tab("tenants", "Tenants"),
+      jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"), jobs && tab("tenants", "Tenants"), jobs && tab("limits", "Limits"),
       jobs && queue.records && tab("asks", "Asks"), jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),
       queue.letters && tab("dead", "Dead letters", queue.letters.messages), jobs && tab("removals", "Removals"));
     const counts = current === "stored" ? stateCounts(queue) : {};

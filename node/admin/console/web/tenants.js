@@ -19,8 +19,11 @@ const every = 5000;
 /** @param {number | string | undefined} value */
 const limitText = (value) => (typeof value === "string" ? value : value && value > 0 ? integer(value) : "unlimited");
 
-/** @type {(own: number | string | undefined, otherwise: number | string | undefined) => HTMLElement} */
-const limit = (own, otherwise) => h("span", { class: own === undefined && "muted" }, limitText(own ?? otherwise));
+/**
+ * An own setting, or else in grey the inherited one.
+ * @type {(own: number | string | undefined, otherwise: number | string | undefined) => HTMLElement}
+ */
+export const setting = (own, otherwise) => h("span", { class: own === undefined && "muted" }, limitText(own ?? otherwise));
 
 /** @param {TenantLimits} own */
 const serviceLimits = ({ max_running: running, rate, burst }) =>
@@ -60,10 +63,10 @@ function cellsOf(queue, t, defaults) {
       h("div", { class: "inline" }, h("a", { href: address("queue", queue, { tenant: t.tenant }), title: "List its jobs" }, name(t.tenant)),
         t.paused && badge("paused", "warn"), full && badge("full", "bad")),
       ...Object.entries(t.services ?? {}).map(([service, own]) => h("div", { class: "muted" }, name(service), `: ${serviceLimits(own)}`))),
-    count(t.running), count(t.queued), count(t.blocked), limit(t.max_running, defaults.max_running),
-    h("span", {}, limit(t.rate, defaults.rate), burst !== undefined && ", burst ", burst !== undefined && limit(t.burst, defaults.burst)),
-    limit(t.weight, 1),
-    h("span", {}, t.jobs !== undefined && `${integer(t.jobs)} of `, limit(t.max_jobs, defaults.max_jobs)),
+    count(t.running), count(t.queued), count(t.blocked), setting(t.max_running, defaults.max_running),
+    h("span", {}, setting(t.rate, defaults.rate), burst !== undefined && ", burst ", burst !== undefined && setting(t.burst, defaults.burst)),
+    setting(t.weight, 1),
+    h("span", {}, t.jobs !== undefined && `${integer(t.jobs)} of `, setting(t.max_jobs, defaults.max_jobs)),
   ];
 }
 

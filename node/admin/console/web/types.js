@@ -26,7 +26,7 @@
  * @typedef {{ time: number, scope: number, messages: number, jobs: number, age: number, ready_age: number, dead: number,
  *   published: number, delivered: number }} Point a sample
  * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, no_worker: boolean, done: number,
- *   failed: number, rejected: number, held?: boolean, paused_tenants?: number, warnings?: string[], history?: Point[] }} Row
+ *   failed: number, rejected: number, held?: boolean, paused_tenants?: number, limited?: boolean, warnings?: string[], history?: Point[] }} Row
  * @typedef {Paging & { now: string, queues: Row[], sum: Counts, history?: Point[], missing: number,
  *   job_queues: number, job_sum: Counts, job_history?: Point[], problem?: string }} QueueList
  * @typedef {{ stream: string, messages: number, bytes: number, first_seq: string, last_seq: string,
@@ -55,6 +55,10 @@
  * @typedef {TenantLimits & { weight?: number, max_jobs?: number, paused?: boolean, services?: Record<string, TenantLimits> }} TenantSettings
  * @typedef {TenantSettings & { tenant: string, running: number, queued: number, blocked: number, jobs?: number }} Tenant
  * @typedef {{ tenants: Tenant[], defaults: TenantSettings, omitted: number, paused: number, partial?: boolean }} TenantList
+ * @typedef {TenantLimits & { paused?: boolean }} Allowance
+ * @typedef {Allowance & { name: string, tasks: string[], by?: string, running: number, waiting: number }} Limit
+ * @typedef {Allowance & { value: string, running: number, waiting: number, held_until?: string }} LimitValue
+ * @typedef {{ limits: Limit[], values?: LimitValue[], omitted: number, partial?: boolean, hidden?: boolean }} LimitList
  */
 
 /**
@@ -65,6 +69,7 @@
  * @typedef {{ time: string, reason: string, text?: string }} Failure
  * @typedef {{ seq: string, id?: string, msg_id?: string, tenant?: string, key?: string, labels?: Record<string, string>, priority: number, state: State,
  *   consumer?: string, held_by?: string, held_until?: string, holder?: string, published: string, due?: string, started?: string,
+ *   limit?: { name: string, value: string, bound: "paused" | "hold" | "max_running" | "rate", setting?: string },
  *   tenant_limit?: string, lease_end?: string, ended?: string, worker?: string, attempts: number, max_attempts?: number, errors?: Failure[],
  *   reason?: string, dead_seq?: string, progress?: string, traceparent?: string, result?: Content, pattern?: string,
  *   time_zone?: string, target?: string, last_fired?: string, batches?: string[], after?: string[], steps?: string[],
@@ -103,7 +108,7 @@
  * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
  * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
  * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume" |
- *   "lift" | "skip" | "send" | "forget" | "matches" | "schedule" | "pause-tenant" | "resume-tenant" | "undo" | "reset"} Verb
+ *   "lift" | "skip" | "send" | "forget" | "matches" | "schedule" | "pause-tenant" | "resume-tenant" | "pause-limit" | "resume-limit" | "undo" | "reset"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, ask?: string, action?: string, state?: string, name?: string,
@@ -132,7 +137,7 @@
  *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList,
  *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList, matches: MatchList, children: ChildPage,
  *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects, output: OutputPage, tenants: TenantList, asks: AskPage,
- *   removals: RemovalList }} Responses
+ *   removals: RemovalList, limits: LimitList }} Responses
  */
 
 /**
