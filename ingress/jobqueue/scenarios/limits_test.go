@@ -54,6 +54,7 @@ func TestALimitKeepsItsSlotsAndShowsItsWaitingJobs(t *testing.T) {
 			t.Fatalf("the jobs %v run", got)
 		}
 		n.FailOver()
+		pass(time.Second)
 		n.wantJobsOf("W")
 		n.wantLimited(2, jsapi.JobLimit{Name: "sites", Value: "x", Bound: jsapi.BoundMaxRunning, Setting: "1"})
 		n.wantRunnable(3)
@@ -118,6 +119,7 @@ func TestAReplyHoldsItsValueForAllTenants(t *testing.T) {
 			n.publishToSites("other", "x")
 			n.publishToSites("acme", "y")
 			n.FailOver()
+			pass(time.Second)
 			n.wantJobsOf("W", 3)
 			info := n.wantLimited(2, jsapi.JobLimit{Name: "sites", Value: "x", Bound: jsapi.BoundHold})
 			if value := n.listLimits(m{"name": "sites", "value": "x"}).Values[0]; info.HeldUntil.IsZero() || value.HeldUntil != info.HeldUntil {

@@ -60,7 +60,7 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 	case relatives:
 		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
-	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, tenantList, workflow,
+	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, tenantList, limitList, workflow,
 		jsapi.JobStatsResponse:
 	default:
 		return nil, denied
@@ -90,6 +90,9 @@ func (p *preview) hideContents() {
 	}
 	j.Result, j.Progress, j.UnreadMessages, j.ErrorFields, j.PutOff = nil, "", nil, "", ""
 	j.Labels = ""
+	if j.Limit != nil {
+		j.Limit.Value = ""
+	}
 	hideQuestions(j.Asks)
 	for i := range j.Errors {
 		j.Errors[i].Text = ""
