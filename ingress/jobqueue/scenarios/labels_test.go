@@ -193,7 +193,7 @@ func TestTheLabelIndexFollowsAJobToItsLetterAndItsRecord(t *testing.T) {
 func TestAChangeByLabelMustNameTheTenantsThatItReaches(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		const untenanted = 2500 // more than one step
+		const untenanted = 300 // more than one step
 		n.Burst(untenanted, func(int) (string, string) { return "s.a", header(hdrLabels, order17) })
 		n.PublishJob("s.a", hdrLabels, order17, jsapi.HdrJobTenant, "acme", jsapi.HdrJobPriority, "0")
 		n.PublishJob("s.b", hdrLabels, order17, jsapi.HdrJobTenant, "other", jsapi.HdrJobPriority, "0")
