@@ -48,7 +48,7 @@ func newRemovals(q *Queue) *removals {
 }
 
 func selectsAll(s *jsapi.JobSelection) bool {
-	return s != nil && s.Task == "" && s.Tenant == "" && s.Labels == "" && (s.Filter == "" || s.Filter == ">")
+	return s != nil && (*s == jsapi.JobSelection{} || *s == jsapi.JobSelection{Filter: ">"})
 }
 
 // reload discards the planned state, after the plan was rebuilt.

@@ -6,12 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // cascadePoll is the pause between two checks whether the batches have done the work that precedes an undo.
@@ -174,11 +172,11 @@ func (c *laterCancels) load(store *removal.Store) (complete bool) {
 }
 
 // selects reports whether a cancel after the removal number selects a job.
-func (c *laterCancels) selects(number uint64, tenant, task string, m *record.Message) bool {
+func (c *laterCancels) selects(number uint64, job *jsapi.JobInfo, task string) bool {
 	matches := func(later jsapi.JobRemoval) bool {
 		s := later.Selection
-		return later.Number > number && cmp.Or(s.Task, task) == task &&
-			jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), m.Subject) && jobs.LabelsIn(m.Header).Match(s.Labels)
+		return later.Number > number && cmp.Or(s.Task, task) == task && cmp.Or(s.Key, job.Key) == job.Key &&
+			jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), job.Subject) && job.Labels.Match(s.Labels)
 	}
-	return slices.ContainsFunc(c.byTenant[""], matches) || slices.ContainsFunc(c.byTenant[tenant], matches)
+	return slices.ContainsFunc(c.byTenant[""], matches) || slices.ContainsFunc(c.byTenant[job.Tenant], matches)
 }

@@ -65,9 +65,12 @@ func (o *undoOp) obstacle(from *removal.Removal, x *resumption) jsapi.Omission {
 	if !deadletter.StoresSubject(q.stream.Config(), m.Subject) {
 		return jsapi.OmittedNotAccepted
 	}
-	mayBeSelected := len(o.cancels.byTenant) > 0 && q.failures.links.RecordOf(m) == nil
-	if mayBeSelected &&
-		o.cancels.selects(from.Number, q.rules.TenantText(m.Subject, m.Header), q.stats.table.Name(m.Subject), m) {
+	if len(o.cancels.byTenant) == 0 || q.failures.links.RecordOf(m) != nil {
+		return ""
+	}
+	job := &jsapi.JobInfo{Subject: m.Subject, Labels: jobs.LabelsIn(m.Header)}
+	q.rules.DescribeHeaders(job, m)
+	if o.cancels.selects(from.Number, job, q.stats.table.Name(m.Subject)) {
 		return jsapi.OmittedLaterCancel
 	}
 	return ""

@@ -54,6 +54,7 @@ type JobSelection struct {
 	Task   string `json:"task,omitempty"`
 	Filter string `json:"filter,omitempty"`
 	Tenant string `json:"tenant,omitempty"`
+	Key    string `json:"key,omitempty"`
 	Labels Labels `json:"labels,omitempty"`
 }
 

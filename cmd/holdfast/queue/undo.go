@@ -64,7 +64,8 @@ func (u *undoCmd) list(w io.Writer, c *client, removals []jsapi.JobRemoval) {
 func nameOf(r *jsapi.JobRemoval) string {
 	words, s := []string{r.Action}, orZero(r.Selection)
 	labels := natsclient.DescribeLabels(s.Labels)
-	for _, field := range [][2]string{{"task", s.Task}, {"filter", s.Filter}, {"tenant", s.Tenant}, {"labels", labels}} {
+	fields := [][2]string{{"task", s.Task}, {"filter", s.Filter}, {"tenant", s.Tenant}, {"key", s.Key}, {"labels", labels}}
+	for _, field := range fields {
 		if field[1] != "" {
 			words = append(words, field[0]+" "+field[1])
 		}

@@ -343,14 +343,20 @@ func TestAnUndoContinuesUnderTheNextLeader(t *testing.T) {
 
 func TestALaterCancelKeepsItsJobsOutOfAnUndo(t *testing.T) {
 	t.Parallel()
-	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.a", jsapi.HdrJobTenant, "gone")
 		n.PublishJob("s.a", jsapi.HdrJobTenant, "other")
+		n.PublishJob("s.a", jsapi.HdrJobTenant, "other", jsapi.HdrJobKey, "k")
 		n.removeJobs(jsapi.BulkPurge, nil, nil)
 		n.removeJobs(jsapi.BulkCancel, m{"tenant": "gone"}, nil)
-		n.wantUndo(1, 1, "1 later_cancel")
+		n.removeJobs(jsapi.BulkCancel, m{"key": "k"}, nil)
+		n.wantUndo(1, 1, "2 later_cancel")
+		if named := n.removals()[0].OmittedJobs[jsapi.OmittedLaterCancel]; !slices.Equal(named, []uint64{1, 3}) {
+			t.Errorf("the removal names the jobs %v", named)
+		}
 		n.wantUndo(2, 0)
-		n.wantUndo(1, 2)
+		n.wantUndo(3, 0)
+		n.wantUndo(1, 3)
 	})
 }
 

@@ -203,7 +203,8 @@ export async function changeAll(action, queue, query) {
   const choices = h("fieldset", { "aria-label": "Jobs and options" }, field.element, cancels && scope.everything, cancels && scope.permanent);
   /** @type {string[]} */
   let schedules = [];
-  const selection = query.state || query.text || query.key || query.label ? undefined : { filter: query.filter, tenant: query.tenant };
+  const labels = query.label ? Object.fromEntries([query.label.split(/=(.*)/s, 2)]) : undefined;
+  const selection = query.state || query.text ? undefined : { filter: query.filter, tenant: query.tenant, key: query.key, labels };
   const request = () => ({
     ...queue, action, state: query.state, text: query.text, in: field.chosen(), children: options?.children(), removal: { ...scope.chosen(), selection },
   });

@@ -120,7 +120,7 @@
  *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[], undone?: Choice[],
  *   accepted?: boolean, rejected?: string, removal?: Removal, failure_jobs?: number }} Outcome
  * @typedef {{ children: number, bound: number, failure_tasks: string[], parents: string[] }} CancelEffects
- * @typedef {{ task?: string, filter?: string, tenant?: string, labels?: Record<string, string> }} Selection
+ * @typedef {{ task?: string, filter?: string, tenant?: string, key?: string, labels?: Record<string, string> }} Selection
  * @typedef {{ token?: string, more?: boolean, total?: number, selection?: Selection, permanent?: boolean, everything?: boolean,
  *   skip_failure_tasks?: boolean }} RemovalOptions
  * @typedef {{ number: string, action: string, time: string, expires?: string, selection?: Selection, removed: number, schedules?: number,
