@@ -9,6 +9,9 @@ chaos-jobs: ## the same with job queues and the Go library's steps, under kills,
 undo: ## purge and cancel a busy queue on three nodes and undo that, through kills (MEASURE=1 measures a million jobs)
 	SOAK=1 go test -vet=off -count=1 -v -timeout 30m $(if $(MEASURE),-run ^$$ -bench Removals -benchtime 1x,-run OneUndo) ./testenv/chaos
 
+digests: ## 50 callers send 20,000 events to 100 digests on three nodes, through kills of workers and the leader
+	SOAK=1 go test -vet=off -count=1 -v -timeout 15m -run OneDigest ./testenv/chaos
+
 many-tenants: ## 10,000 tenants with their own limits on three nodes, through kills, a move, live changes and an erase
 	MANY_TENANTS=1 $(MAKE) libraries LANGUAGES=go RUN=ManyTenants ARGS="-v $(ARGS)"
 
