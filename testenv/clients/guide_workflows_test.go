@@ -12,7 +12,7 @@ import (
 func TestWorkflowGuideQuotesItsExamples(t *testing.T) {
 	t.Parallel()
 	var page []byte
-	for _, name := range []string{"workflows.md", "workflow-recipes.md", "workflow-deploys.md"} {
+	for _, name := range []string{"workflows.md", "workflow-recipes.md", "workflow-deploys.md", "digests.md"} {
 		page = append(page, readPage(t, "docs/guide/"+name)...)
 	}
 	for language, pattern := range map[string]string{

@@ -102,7 +102,7 @@ func TestPythonTutorial(t *testing.T) {
 	}
 
 	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn")
-	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "20 passed") {
+	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "21 passed") {
 		t.Errorf("pytest: %v\n%s", err, out)
 	}
 	p.serves(t, "sent a test to a child", "gunicorn", "--preload", "--workers=2", "--bind=fd://3", "preloaded:app")

@@ -111,7 +111,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 
 	t.Run("tests", func(t *testing.T) {
 		for file, want := range map[string]string{
-			"mail.test.js": "# pass 2\n", "workflows.test.js": "# pass 6\n", "node.test.js": "# pass 1\n",
+			"mail.test.js": "# pass 2\n", "workflows.test.js": "# pass 7\n", "node.test.js": "# pass 1\n",
 		} {
 			if out := p.succeeds(t, "node", "--test-reporter=tap", file); !strings.Contains(out, want) {
 				t.Errorf("%s should print %q:\n%s", file, want, out)

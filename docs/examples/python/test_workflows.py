@@ -5,7 +5,7 @@ from holdfast_mq import PermanentError, StepFailedError
 from holdfast_mq.errors import ResultLostError
 from holdfast_mq.testing import TestClient
 
-from workflows import approve_all, expense, order, queue, subscription, trip
+from workflows import approve_all, expense, notify, order, queue, subscription, trip
 
 
 def test_the_director_approves_after_a_day(holdfast: TestClient) -> None:
@@ -71,3 +71,11 @@ def test_an_order_may_be_empty(holdfast: TestClient) -> None:
     purchase = order.enqueue("", [])
     holdfast.drain()
     assert purchase.result() == []
+
+
+def test_alerts_within_five_minutes_share_a_mail(holdfast: TestClient, capsys: pytest.CaptureFixture[str]) -> None:
+    for alert in ("one", "two", "three"):
+        notify("ada", alert)
+        holdfast.advance("3m")
+    holdfast.drain()
+    assert capsys.readouterr().out == "to ada: one, two\nto ada: three\n"

@@ -15,6 +15,10 @@ def cancel_flight(flight: str) -> None:
     print(f"cancelling {flight}")
 
 
+def mail_alerts(user: str, alerts: list[str]) -> None:
+    print(f"to {user}: {', '.join(alerts)}")
+
+
 def book_hotel(city: str) -> str:
     if city == "Atlantis":
         raise PermanentError("no such city")
@@ -119,6 +123,16 @@ def expense(job: Job, amount: int) -> str:
         return "rejected"
     job.step("pay", pay, amount)
     return "paid"
+
+
+@queue.workflow("digest")
+def digest(job: Job, user: str) -> None:
+    alerts = job.receive_all("collect", "alerts", "5m", type=str)
+    job.step("mail", mail_alerts, user, alerts)
+
+
+def notify(user: str, alert: str) -> None:
+    digest.using(unique=user, message=("alerts", alert)).enqueue(user)
 
 
 @queue.workflow("subscription")

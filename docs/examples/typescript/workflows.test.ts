@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TestClient } from "@holdfast-mq/client/testing";
-import { approveAll, expense, flows, holdfast, order, subscription, trip } from "./workflows.js";
+import { approveAll, expense, flows, holdfast, notify, order, subscription, trip } from "./workflows.js";
 
 test("the director approves after a day", async () => {
   const jobs = new TestClient(holdfast);
@@ -61,4 +61,16 @@ test("empty and false values count as signals", async (t) => {
     await plan.signal("cancel", value);
     assert.equal(await plan.result(), 1);
   }
+});
+
+test("alerts within five minutes share a mail", async (t) => {
+  const log = t.mock.method(console, "log", () => {});
+  const jobs = new TestClient(holdfast);
+  for (const alert of ["one", "two", "three"]) {
+    await notify("ada", alert);
+    await jobs.advance("3m");
+  }
+  await jobs.drain();
+  const lines = log.mock.calls.flatMap((call) => call.arguments);
+  assert.deepEqual(lines, ["to ada: one, two", "to ada: three"]);
 });

@@ -13,6 +13,7 @@ async function bill(invoice: string, idempotencyKey: string) {
 }
 const refund = async (idempotencyKey: string) => console.log(`refunded ${idempotencyKey}`);
 const screenForFraud = async (id: string) => console.log(`screened ${id}`);
+const mailAlerts = async (user: string, alerts: string[]) => console.log(`to ${user}: ${alerts.join(", ")}`);
 const recall = async (parcel: string) => console.log(`recalled ${parcel}`);
 
 const inbox = new EventEmitter();
@@ -125,3 +126,11 @@ async function main() {
 
 // The tests only import this file.
 if (/workflows\.[jt]s$/.test(process.argv[1] ?? "")) await main();
+
+export const digest = flows.workflow("digest", async (user: string, job) => {
+  const alerts = await job.receiveAll<string>("collect", "alerts", "5m");
+  await job.step("mail", () => mailAlerts(user, alerts));
+});
+
+export const notify = (user: string, alert: string) =>
+  digest.enqueue(user, { unique: user, message: { topic: "alerts", value: alert } });

@@ -64,6 +64,8 @@ func refund(key string) (any, error) { return call("refunding", key) }
 
 func screenForFraud(id string) (any, error) { return call("screening", id) }
 
+func mailAlerts(user string, alerts []string) (any, error) { return call("to", user, alerts) }
+
 func recall(parcel string) (any, error) { return call("recalling", parcel) }
 
 func sendParcel(item string) (string, error) {
@@ -216,6 +218,21 @@ func approveAll(ctx context.Context, c *holdfast.Client) {
 		check(err)
 		fmt.Println(string(ask.Question), must(ask.Answer(ctx, true)))
 	}
+}
+
+var Digest = holdfast.NewWorkflow[string, any]("FLOWS", "digest")
+
+func digest(ctx context.Context, job *holdfast.Job, user string) (any, error) {
+	alerts, err := holdfast.ReceiveAll[string](ctx, job, "collect", "alerts", 5*time.Minute)
+	if err != nil {
+		return nil, err
+	}
+	return holdfast.Step(ctx, job, "mail", func() (any, error) { return mailAlerts(user, alerts) })
+}
+
+func notify(ctx context.Context, c *holdfast.Client, user, alert string) error {
+	_, err := Digest.Enqueue(ctx, c, user, holdfast.Unique(user), holdfast.Message("alerts", alert))
+	return err
 }
 
 func approveExpense(ctx context.Context, c *holdfast.Client) {

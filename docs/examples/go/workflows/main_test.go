@@ -60,6 +60,18 @@ func Example_failedOrder() {
 	// refunding O2
 }
 
+func Example_digest() {
+	ctx, c := context.Background(), holdfast.NewTestClient()
+	for _, alert := range []string{"one", "two", "three"} {
+		check(notify(ctx, c.Client, "ada", alert))
+		check(c.Advance(ctx, 3*time.Minute, Digest.Handle(digest)))
+	}
+	check(c.Drain(ctx, Digest.Handle(digest)))
+	// Output:
+	// to ada [one two]
+	// to ada [three]
+}
+
 func TestEmptyValuesCount(t *testing.T) {
 	for _, value := range []any{nil, "", false, 0} {
 		ctx, c := t.Context(), holdfast.NewTestClient()
