@@ -42,6 +42,7 @@
 //	task_options.go             the options that jobs get from the declaration of their task
 //	services.go                 several consumers on one queue; also keys.go and handover.go
 //	tenants.go, erase.go        the settings of single tenants, and erasing; tenants_list.go lists the tenants
+//	limits.go, limits_views.go  the limits of tasks, and their reports
 //	purged.go                   the records of jobs that are removed while they run
 //	late.go                     the late firings of schedules
 //	catchup.go                  how a restored queue catches up with the time since its backup

@@ -21,7 +21,7 @@ func TestJobQueueKeepsOrderAndCapsAcrossKills(t *testing.T) {
 	c := newCluster(ctx, t, "powerloss")
 	must(t, "starting", c.StartAll())
 	must(t, "waiting for the cluster", c.WaitReady(ctx))
-	load, err := jobload.Start(ctx, jobload.Config{URLs: strings.Split(c.URLs(), ","), Rate: 1500, Seed: 1})
+	load, err := jobload.Start(ctx, jobload.Config{URLs: strings.Split(c.URLs(), ","), Rate: 1500, Seed: 1, Limits: true})
 	must(t, "starting the load", err)
 	defer load.Close()
 	finishVerifying := keepVerifying(ctx, t, c)

@@ -29,7 +29,8 @@ func (l *load) startJobs(ctx context.Context, c *Cluster, cfg Config) (err error
 		urls = append(urls, "nats://"+n.Client)
 	}
 	l.jobs, err = jobload.Start(ctx, jobload.Config{
-		URLs: urls, Rate: cfg.Rate, Seed: cfg.Seed, Workflows: true, Library: cfg.Library, Dir: cfg.Dir, Freeze: true,
+		URLs: urls, Rate: cfg.Rate, Seed: cfg.Seed, Workflows: true, Limits: true,
+		Library: cfg.Library, Dir: cfg.Dir, Freeze: true,
 	})
 	return err
 }

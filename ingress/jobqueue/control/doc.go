@@ -18,6 +18,7 @@
 //	labels.go           the selections by label; second_pass.go has the BULK that ends a cancel by label
 //	erase.go            ERASE, and the forms of SEARCH and BULK that erase; erase_marks.go remembers what they erase
 //	tenants.go          the view of tenants
+//	limits.go           the view of limits, and the check of a handler's wait
 //	results.go          RESULTS; batch.go has the other uses of batches
 //	named_schedules.go  SCHEDULE
 //

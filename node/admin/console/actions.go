@@ -98,7 +98,7 @@ func (a *api) handleAction(r *http.Request) (any, error) {
 	}
 	a.logAction(r, name, act.target, err, zap.String("consumer", act.Consumer), zap.Uint64("seq", act.Seq),
 		zap.Stringers("seqs", act.Seqs), zap.String("batch", act.Batch), zap.String("tenant", act.Tenant),
-		zap.String("name", act.Forget+act.Signal+act.Topic+act.Ask), zap.Bool("restart", act.Restart),
+		zap.String("name", act.Forget+act.Signal+act.Topic+act.Ask+act.Limit), zap.Bool("restart", act.Restart),
 		zap.Bool("force", act.Force), zap.Bool("children", act.Children), zap.Bool("retry_failed", act.RetryFailed))
 	switch {
 	case err == nil:

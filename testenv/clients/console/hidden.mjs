@@ -67,7 +67,7 @@ export async function hiddenPayloads(admin, support) {
     "messages?stream=PRIVATE_DEAD", "messages?stream=PRIVATE_HISTORY", "children?batch=b", "relatives?parent=6&failure=3", "find?id=private-6",
     ...[1, 2, 3, 4, 5, 6].map((seq) => `job?seq=${seq}`)];
   for (const route of [...revealing, "output?seq=3"]) assert.match(await (await read(admin, route)).text(), secret, route);
-  for (const route of [...revealing, "cluster?", "queues?", "queue?", "series?", "tasks?", "workers?", "tenants?", "workflow?batch=b", "matches?", "job?seq=99"]) {
+  for (const route of [...revealing, "cluster?", "queues?", "queue?", "series?", "tasks?", "workers?", "tenants?", "limits?", "workflow?batch=b", "matches?", "job?seq=99"]) {
     const response = await read(support, route);
     assert.equal(response.status(), 200, route);
     assert.doesNotMatch(await response.text(), secret, route);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 
 import { liftHolds } from "./holds.mjs";
 import { confirm, inspectBoth, markup, open, options, questions, sees, times } from "./page.mjs";
+import { pauseValue } from "./limits.mjs";
 import { pauseTenant } from "./tenants.mjs";
 
 /** @import { JsMsg } from "@nats-io/jetstream" */
@@ -270,5 +271,6 @@ export async function onCall(t, browser) {
 
   await t.test("see and lift holds", () => liftHolds(session));
   await t.test("see and pause tenants", () => pauseTenant(session));
+  await t.test("see limits, and pause a value", () => pauseValue(session));
   await session.close();
 }

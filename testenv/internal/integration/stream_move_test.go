@@ -141,7 +141,7 @@ func TestJobsSurviveStreamMovesAndLeaderChanges(t *testing.T) {
 	for _, id := range ids {
 		urls = append(urls, g.Get(id).URL())
 	}
-	load, err := jobload.Start(t.Context(), jobload.Config{URLs: urls, Rate: 300, Seed: 1, Workflows: true})
+	load, err := jobload.Start(t.Context(), jobload.Config{URLs: urls, Rate: 300, Seed: 1, Workflows: true, Limits: true})
 	g.must(err)
 	defer load.Close()
 	rng, phases := rand.New(rand.NewPCG(1, 1)), make(map[string]int)

@@ -28,6 +28,7 @@ type history struct {
 
 type job struct {
 	id, tenant, key string
+	site            string // set if it has a limit
 	delay           time.Duration
 	reply           string // set if every delivery must fail
 	sent            time.Duration
@@ -66,6 +67,9 @@ type Result struct {
 	Deliveries int `json:"deliveries"`
 	// MostRunning is the highest number of leases that were certainly held at once.
 	MostRunning int `json:"most_running"`
+	// Limited counts the deliveries under the limit, and MostPerSite is MostRunning for one site.
+	Limited     int `json:"limited,omitempty"`
+	MostPerSite int `json:"most_per_site,omitempty"`
 	// WorkflowJobs counts the acknowledged jobs of workflows. Of those that waited, Released ran and FailedDependency died.
 	WorkflowJobs     int `json:"workflow_jobs,omitempty"`
 	Released         int `json:"released,omitempty"`
@@ -91,6 +95,9 @@ type Result struct {
 func (r *Result) String() string {
 	text := fmt.Sprintf("job queue: %d acked = %d done + %d cancelled + %d stored + %d dead-lettered; "+
 		"%d deliveries, up to %d at once", r.Acked, r.Done, r.Cancelled, r.Stored, r.Dead, r.Deliveries, r.MostRunning)
+	if r.Limited > 0 {
+		text += fmt.Sprintf("; limit: %d deliveries, up to %d at once per site", r.Limited, r.MostPerSite)
+	}
 	if r.WorkflowJobs > 0 {
 		text += fmt.Sprintf("; workflows: %d acked, %d released, %d died of a dependency",
 			r.WorkflowJobs, r.Released, r.FailedDependency)
@@ -130,10 +137,8 @@ func (h *history) check() *Result {
 		return h.jobs[d.id] == nil
 	})
 	slices.SortFunc(all, func(a, b *delivery) int { return cmp.Compare(a.consumerSeq, b.consumerSeq) })
-	for i := 1; i < len(all); i++ {
-		if all[i].consumerSeq == all[i-1].consumerSeq {
-			r.add("miscounted", "%s and %s share consumer sequence %d", all[i-1].id, all[i].id, all[i].consumerSeq)
-		}
+	for _, runs := range groupBy(all, func(d *delivery) string { return h.jobs[d.id].consumer() }) {
+		h.checkConsumer(r, runs)
 	}
 	byID := func(m message) string { return m.id }
 	runs := groupBy(all, func(d *delivery) string { return d.id })
@@ -148,9 +153,9 @@ func (h *history) check() *Result {
 			r.checkKey(key, runs)
 		}
 	}
-	for tenant, runs := range groupBy(all, func(d *delivery) string { return h.jobs[d.id].tenant }) {
-		if n, at := mostRunning(runs); n > tenantCap {
-			r.add("overlapping", "tenant %s held %d leases at %v", tenant, n, at)
+	for site, runs := range groupBy(all, func(d *delivery) string { return h.jobs[d.id].site }) {
+		if site != "" {
+			r.checkSite(site, runs)
 		}
 	}
 	r.MostRunning, _ = mostRunning(all)
@@ -158,6 +163,20 @@ func (h *history) check() *Result {
 		r.add("stuck", "no job was done, so nothing was tested")
 	}
 	return r
+}
+
+// checkConsumer checks the deliveries of one consumer, which are in the order of their consumer sequences.
+func (h *history) checkConsumer(r *Result, all []*delivery) {
+	for i := 1; i < len(all); i++ {
+		if all[i].consumerSeq == all[i-1].consumerSeq {
+			r.add("miscounted", "%s and %s share consumer sequence %d", all[i-1].id, all[i].id, all[i].consumerSeq)
+		}
+	}
+	for tenant, runs := range groupBy(all, func(d *delivery) string { return h.jobs[d.id].tenant }) {
+		if n, at := mostRunning(runs); n > tenantCap {
+			r.add("overlapping", "tenant %s held %d leases at %v", tenant, n, at)
+		}
+	}
 }
 
 // checkRuns checks the deliveries of one job, which are in the order of their consumer sequences.

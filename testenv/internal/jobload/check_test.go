@@ -1,6 +1,7 @@
 package jobload
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -25,6 +26,15 @@ func goodHistory() *history {
 		},
 		stored: []message{{id: "c", seq: 3}},
 		dead:   []message{{id: "d", seq: 4, reason: "term", deliveries: 1}},
+	}
+}
+
+// addRuns adds jobs of a site and of different tenants, which start at an interval and each last for a time.
+func addRuns(h *history, site string, count int, interval, length time.Duration) {
+	for i := range uint64(count) {
+		id, at := fmt.Sprint(site, i), time.Second+time.Duration(i)*interval
+		h.jobs[id] = &job{id: id, tenant: id, site: site, seq: 10 + i}
+		h.deliveries = append(h.deliveries, &delivery{id, 10 + i, 1 + i, 1, replyAck, at, at, at + length, at + length})
 	}
 }
 
@@ -55,6 +65,8 @@ func TestCheckFindsEachViolation(t *testing.T) {
 			h.jobs["d"].tenant = "u"
 		}},
 		{"overlapping", func(h *history) { h.jobs["b"].key, h.deliveries[3].arrived = "", 3*s }},
+		{"overlapping", func(h *history) { addRuns(h, "s0", siteCap+1, 0, s) }},
+		{"hurried", func(h *history) { addRuns(h, slowSite, slowBurst+2, time.Millisecond, 0) }},
 		{"invented", func(h *history) { h.deliveries = append(h.deliveries, &delivery{id: "z"}) }},
 	} {
 		h := goodHistory()

@@ -8,6 +8,9 @@
 // delayed beyond the end of the run. Workers fetch one job at a time. They nak 5% of the deliveries, delete a few running
 // jobs, abandon a few, and fail or term the jobs that are marked for it. A tenant may hold two leases.
 //
+// With Config.Limits, a service runs a third of the jobs. They have one of 13 sites, each of which may hold two leases, and one
+// site also has a rate with a burst.
+//
 // # Check
 //
 // At the end the workers drain the queue, and the remaining jobs and the dead letters are read.
@@ -18,7 +21,8 @@
 //	early        a job or a retry arrived before its time
 //	miscounted   a consumer sequence or an attempt was used twice, or max_deliver was not kept
 //	reordered    in the order of consumer sequences, a job of a key follows a later job of that key
-//	overlapping  two leases of a key, or three of a tenant, were held at once
+//	overlapping  two leases of a key, or three of a tenant or a site, were held at once
+//	hurried      a site got more deliveries than its rate and its burst allow
 //	stuck        the queue did not drain, or its counts do not match the stored jobs
 //
 // A lease is certainly held from the arrival of its job until the worker replies, or until ack_wait after the pull was

@@ -26,10 +26,14 @@ func (l *Load) Finish(ctx context.Context) (*Result, error) {
 	drain, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	stuck := retry(drain, func(ctx context.Context) error {
-		if l.flows == nil {
-			return drained(ctx, js)
+		err := drained(ctx, js, consumerName)
+		if l.limits {
+			err = errors.Join(err, drained(ctx, js, serviceName))
 		}
-		return errors.Join(drained(ctx, js), flowsDrained(ctx, js))
+		if l.flows != nil {
+			err = errors.Join(err, flowsDrained(ctx, js))
+		}
+		return err
 	})
 	l.stopWorks()
 	l.workers.Wait()
@@ -58,8 +62,8 @@ func (l *Load) Finish(ctx context.Context) (*Result, error) {
 	return r, err
 }
 
-// drained returns an error unless the queue holds only parked jobs, and the consumer counts exactly those.
-func drained(ctx context.Context, js jetstream.JetStream) error {
+// drained returns an error unless the queue holds only parked jobs, and a consumer counts exactly those that are its own.
+func drained(ctx context.Context, js jetstream.JetStream, consumer string) error {
 	queue, err := js.Stream(ctx, queueName)
 	if err != nil {
 		return err
@@ -68,18 +72,27 @@ func drained(ctx context.Context, js jetstream.JetStream) error {
 	if err != nil {
 		return err
 	}
-	m, err := js.Conn().RequestWithContext(ctx, "$JS.API.CONSUMER.INFO."+queueName+"."+consumerName, nil)
+	m, err := js.Conn().RequestWithContext(ctx, "$JS.API.CONSUMER.INFO."+queueName+"."+consumer, nil)
 	if err != nil {
 		return err
 	}
 	type counts struct{ Blocked, Delayed, Ready, Running, Dead uint64 }
-	var reply struct{ Holdfast *counts }
+	var reply struct {
+		Holdfast *counts
+		Limits   struct {
+			Sites struct{ Running, Waiting uint64 }
+		} `json:"holdfast_limits"`
+	}
 	if json.Unmarshal(m.Data, &reply) != nil || reply.Holdfast == nil {
 		return fmt.Errorf("consumer info has no job counts: %s", m.Data)
 	}
-	stored := info.State.Subjects
-	if stored[runSubject] > 0 || *reply.Holdfast != (counts{Delayed: stored[parkedSubject]}) {
-		return fmt.Errorf("the queue holds %v, and its consumer counts %+v", stored, *reply.Holdfast)
+	stored, limit := info.State.Subjects, reply.Limits.Sites
+	var want counts
+	if consumer == consumerName {
+		want.Delayed = stored[parkedSubject]
+	}
+	if stored[runSubject]+stored[fetchSubject]+limit.Running+limit.Waiting > 0 || *reply.Holdfast != want {
+		return fmt.Errorf("the queue holds %v, and %s counts %+v and in its limit %+v", stored, consumer, *reply.Holdfast, limit)
 	}
 	return nil
 }

@@ -49,6 +49,8 @@ type Config struct {
 	Seed uint64
 	// Workflows adds a second queue, whose jobs wait for each other.
 	Workflows bool
+	// Limits gives a third of the jobs to a service, with a limit per site.
+	Limits bool
 	// Library is the path of a build of testenv/clients/programs/load. It adds a queue, and its log in Dir.
 	Library, Dir string
 	// Freeze adds a second worker of the library, which freezes at times.
@@ -57,9 +59,10 @@ type Config struct {
 
 // Load is a running workload.
 type Load struct {
-	urls  []string
-	start time.Time
-	conns []*nats.Conn
+	urls   []string
+	limits bool
+	start  time.Time
+	conns  []*nats.Conn
 
 	publishers, workers       sync.WaitGroup
 	stopPublishers, stopWorks context.CancelFunc
@@ -83,7 +86,9 @@ type client struct {
 
 // Start creates the queue and starts the clients. All nodes must be running. The caller calls Close.
 func Start(ctx context.Context, cfg Config) (*Load, error) {
-	l := &Load{urls: cfg.URLs, start: time.Now(), saw: history{jobs: map[string]*job{}}, doomed: map[string]bool{}}
+	l := &Load{
+		urls: cfg.URLs, limits: cfg.Limits, start: time.Now(), saw: history{jobs: map[string]*job{}}, doomed: map[string]bool{},
+	}
 	publishCtx, stopPublishers := context.WithCancel(ctx)
 	workCtx, stopWorks := context.WithCancel(ctx)
 	l.stopPublishers, l.stopWorks = stopPublishers, stopWorks
@@ -97,6 +102,12 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 			return nil, fmt.Errorf("creating the job queue: %w", err)
 		}
 		clients = append(clients, c)
+	}
+	if cfg.Limits {
+		if err := l.startLimits(setup, workCtx, clients, cfg.Seed); err != nil {
+			l.Close()
+			return nil, err
+		}
 	}
 	publishers := publishersPerNode * len(clients)
 	every := time.Duration(publishers) * time.Second / time.Duration(cfg.Rate)
@@ -155,12 +166,7 @@ func (l *Load) connect(ctx context.Context, url string) (*client, error) {
 		if err != nil {
 			return err
 		}
-		c.consumer, err = c.queue.CreateConsumer(ctx, jetstream.ConsumerConfig{
-			Durable: consumerName, AckWait: ackWait, MaxDeliver: maxDeliver,
-			Metadata: map[string]string{
-				"holdfast.retry_base": retryBase.String(), "holdfast.tenant_max_running": strconv.Itoa(tenantCap),
-			},
-		})
+		c.consumer, err = c.queue.CreateConsumer(ctx, consumerConfig(consumerName))
 		return err
 	})
 }
@@ -241,6 +247,9 @@ func (l *Load) publish(ctx context.Context, c *client, publisher int, rng *rand.
 	defer ticker.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
 		j, m := newJob(fmt.Sprintf("%d-%d", publisher, n), rng)
+		if l.limits && m.Subject == runSubject && rng.IntN(3) == 0 {
+			sendToSite(j, m, rng)
+		}
 		l.record(func(now time.Duration) { j.sent, l.saw.jobs[j.id] = now, j })
 		var ack *jetstream.PubAck
 		if retry(ctx, func(ctx context.Context) (err error) {
