@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 
 import { liftHolds } from "./holds.mjs";
-import { confirm, inspectBoth, markup, open, options, questions, sees, times } from "./page.mjs";
 import { pauseValue } from "./limits.mjs";
+import { confirm, inspectBoth, markup, open, options, questions, sees, times } from "./page.mjs";
 import { pauseTenant } from "./tenants.mjs";
 
 /** @import { JsMsg } from "@nats-io/jetstream" */
