@@ -69,6 +69,7 @@ func outboxMetricRows(t *testing.T) metricRows {
 var streamMetricLabels = []struct{ prefix, labels string }{
 	{"holdfast_consumer_", "account consumer stream"},
 	{"holdfast_jobs", "account consumer state stream"},
+	{"holdfast_limit_", "account consumer limit stream"},
 	{"holdfast_metrics_", ""},
 	{"holdfast_source_", "account origin stream"},
 	{"holdfast_stream_put_off_", "account cause stream"},

@@ -121,7 +121,7 @@ func TestWorkURLTurnsA429IntoAHold(t *testing.T) {
 	}))
 	t.Cleanup(endpoint.Close)
 	w.wantOf("work", shell.ExitUsage, "Q true --hold-on-429 tenant", "needs --url")
-	w.wantOf("work", shell.ExitUsage, "Q --hold-on-429 all --url "+endpoint.URL, "give tenant or queue")
+	w.wantOf("work", shell.ExitUsage, "Q --hold-on-429 all --url "+endpoint.URL, "give tenant, limit or queue")
 
 	for _, tenant := range []string{"a", "b", "a", "b"} {
 		w.publish("", nats.Header{"Holdfast-Tenant": {tenant}})

@@ -17,6 +17,10 @@ const hdrHeld = "X-Holdfast-Held"
 // If err is a [Snooze], there is no such bound. See also [UseAttempt].
 func HoldTenant(err error, delay time.Duration) error { return loop.Hold(err, "tenant", delay) }
 
+// HoldLimit is like [HoldTenant], for the jobs of all tenants that have this job's value under the limit of its task. If the
+// task has no limit, it is HoldTenant.
+func HoldLimit(err error, delay time.Duration) error { return loop.Hold(err, "limit", delay) }
+
 // HoldQueue is like [HoldTenant], for all jobs of the worker's consumer.
 func HoldQueue(err error, delay time.Duration) error { return loop.Hold(err, "queue", delay) }
 

@@ -83,11 +83,13 @@ func TestMetricsReportTheWaitOfTheOldestReadyJob(t *testing.T) {
 	now, waiting, idle := time.Unix(1000, 0), fakeStream("A", "Q", 1), fakeStream("A", "R", 1)
 	waiting.Consumers[0].ReadySince = now.Add(-90 * time.Second)
 	waiting.Consumers[0].Holds = &jsapi.Holds{Until: now, TenantCount: 2}
+	waiting.Consumers[0].Limits = map[string]jsapi.LimitLoad{"sites": {Running: 3, Waiting: 40}}
 	s := fakeSource(fakeLocal{1: {waiting, idle}})
 	s.Now = func() time.Time { return now }
 	_, body := get(MetricsHandler(prometheus.NewRegistry(), s, 100), "/metrics")
 	wantLines(t, body, `holdfast_consumer_oldest_ready_age_seconds{account="A",consumer="W",stream="Q"} 90`,
 		`holdfast_consumer_holds{account="A",consumer="W",stream="Q"} 3`,
+		`holdfast_limit_waiting{account="A",consumer="W",limit="sites",stream="Q"} 40`,
 		`holdfast_consumer_oldest_ready_age_seconds{account="A",consumer="W",stream="R"} 0`)
 }
 

@@ -28,7 +28,7 @@ type Command struct {
 	URL            natsclient.Value `name:"url" once:"" placeholder:"URL" help:"POST each job to this URL instead of running a program." group:"HTTP"`
 	RequestTimeout *time.Duration   `placeholder:"DURATION" help:"How long a request and its reply may take, unless the job has a Holdfast-Timeout (default: 30s)." group:"HTTP"`
 	SecretFile     natsclient.Value `placeholder:"FILE" help:"File with the secret that signs the requests. The variable HOLDFAST_WEBHOOK_SECRET may hold it instead." group:"HTTP"`
-	HoldOn429      natsclient.Value `name:"hold-on-429" placeholder:"SCOPE" help:"After a 429, hold the job's tenant or queue on all workers until Retry-After, instead of pausing this worker. Give tenant or queue." group:"HTTP"`
+	HoldOn429      natsclient.Value `name:"hold-on-429" placeholder:"SCOPE" help:"After a 429, hold the job's tenant, its value under a limit, or its queue on all workers until Retry-After, instead of pausing this worker. Give tenant, limit or queue." group:"HTTP"`
 
 	Connection natsclient.ServiceFlags `embed:"" group:"Connection"`
 }

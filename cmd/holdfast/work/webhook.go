@@ -53,6 +53,8 @@ func (c *Command) holdFunc() func(error, time.Duration) error {
 	switch c.HoldOn429 {
 	case "tenant":
 		return worker.HoldTenant
+	case "limit":
+		return worker.HoldLimit
 	case "queue":
 		return worker.HoldQueue
 	}

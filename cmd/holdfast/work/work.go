@@ -43,7 +43,7 @@ func (c *Command) checkHandler() error {
 	case c.URL != "" && c.LogStderr:
 		return errors.New("--log-stderr needs a program, so it cannot be combined with --url")
 	case c.HoldOn429 != "" && c.holdFunc() == nil:
-		return fmt.Errorf("--hold-on-429 is %q; give tenant or queue", c.HoldOn429)
+		return fmt.Errorf("--hold-on-429 is %q; give tenant, limit or queue", c.HoldOn429)
 	case c.URL != "":
 		return checkURL(string(c.URL))
 	case c.HoldOn429 != "":

@@ -113,7 +113,7 @@
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, ask?: string, action?: string, state?: string, name?: string,
  *   children?: boolean, text?: string, in?: string[], replace?: boolean, waits?: Record<string, Job["wait"]>,
- *   removal?: RemovalOptions, number?: string }} Action
+ *   removal?: RemovalOptions, number?: string, limit?: string, limit_value?: string }} Action
  * @typedef {{ letter: string, job: string, ancestors?: string[] }} Choice
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
  *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
