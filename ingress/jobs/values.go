@@ -72,14 +72,14 @@ func (s *Scheduler) Admit(job *Job) bool {
 	if !ok {
 		return true // Take does nothing
 	}
-	if !e.inLine || e.value != job.Value { // it was indexed under other settings
+	switch g, blocked := s.gates.open(job.Value), s.gates.blocks(job.Value); {
+	case !e.inLine && !blocked && !g.hasRow: // it need not wait, and passes no job that does
+		return true
+	case !e.inLine || e.value != job.Value: // it has stayed out of its line, or was indexed under other settings
 		s.roster.takeTrialOffer(&e, s.policy.clock)
 		s.index.changeLine(&e, job.Value)
 		s.lanes.passTurn(s.lanes.open(e.lane)) // so that a large backlog does not hold up the other tenants
-		return false
-	}
-	switch g := s.gates.open(e.value); {
-	case s.gates.blocks(e.value):
+	case blocked:
 		s.lanes.sendToGate(s.rows.openLine(lineOf(&e)), g)
 	case g.waiters.firstDue() < rankOf(e.lane): // a line with a higher priority goes first
 		s.gates.store(g, s.lanes.wakeLine(g))

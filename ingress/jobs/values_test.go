@@ -44,6 +44,28 @@ func TestABlockedValueIsPassedInOneStep(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLaterJobsOfAValueFormALineInACrowdedLane(t *testing.T) {
+	t.Parallel()
+	q := newLimitedQueue(t, Config{}, &TenantLimits{MaxRunning: 1})
+	for i := range crowdedLane + 100 {
+		q.publish(Job{Value: site(i)}, 0)
+	}
+	for range 50 {
+		q.publish(Job{Value: site(crowdedLane)}, 0)
+	}
+	if q.gates.jobs != crowdedLane+50 {
+		t.Errorf("%d jobs are in lines", q.gates.jobs)
+	}
+	for seq := range uint64(crowdedLane + 100) {
+		if d := q.fetchLimited(); d.Seq != seq+1 {
+			t.Fatalf("started job %d, want %d", d.Seq, seq+1)
+		}
+	}
+	if d := q.fetchLimited(); d.Seq != 0 {
+		t.Errorf("job %d started beside another of its value", d.Seq)
+	}
+}
+
 func TestTenantsTakeTurnsWithinAValue(t *testing.T) {
 	t.Parallel()
 	q := newLimitedQueue(t, Config{}, &TenantLimits{MaxRunning: 1})

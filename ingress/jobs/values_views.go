@@ -3,6 +3,7 @@ package jobs
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
@@ -97,7 +98,7 @@ func (ls *laneSet) sampleLines(tenant *Name) func(yield func(*line) bool) {
 	from, to := []byte{rowkind.Line}, []byte{rowkind.Line + 1}
 	if tenant != nil {
 		from = append(from, tenant[:]...)
-		to = slices.Concat(from, []byte{classes})
+		to = slices.Concat(from, bytes.Repeat([]byte{math.MaxUint8}, lineIDLen))
 	}
 	return func(yield func(*line) bool) {
 		for n, seen := 0, uint64(0); n < maxSampledLines && seen < ls.gates.jobs; n++ {
