@@ -19,7 +19,8 @@ type LimitList struct {
 // ListLimits reads all limits. Given a name, it reads that limit and about count of its values, or exactly one value.
 func (c Client) ListLimits(ctx context.Context, queue, name string, value *string, count int) (*LimitList, error) {
 	list := &LimitList{}
-	req := jsapi.JobListRequest{View: jsapi.JobViewLimits, Name: name, Value: value, Limit: min(count, jsapi.MaxJobListLimit)}
+	req := jsapi.JobListRequest{View: jsapi.JobViewLimits, Name: name, Value: value}
+	req.Limit = min(count, jsapi.MaxJobListLimit)
 	for more := true; more; more = list.Partial && len(list.Values) < count {
 		page, err := callStream[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, req)
 		if err != nil {
@@ -35,8 +36,8 @@ func (c Client) ListLimits(ctx context.Context, queue, name string, value *strin
 	return list, nil
 }
 
-// LimitChanges returns the JOB.CONFIGURE that merges a patch into a limit, or into one of its values. A nil patch removes the
-// limit, or the value's settings.
+// LimitChanges returns the JOB.CONFIGURE that merges a patch into a limit, or into one of its values. A nil patch removes
+// the limit, or the value's settings.
 func LimitChanges(name string, value *string, patch map[string]any) map[string]any {
 	if value != nil {
 		patch = map[string]any{"values": map[string]any{*value: patch}}

@@ -26,8 +26,8 @@ func (r *workerReply) parseHold(header []byte) (rejection string) {
 	scope, text, _ := strings.Cut(string(value), " ")
 	length, valid := jobs.ParseDelay(text)
 	if !valid || (scope != "tenant" && scope != "queue" && scope != "limit") {
-		return fmt.Sprintf(`-ERR bad hold: %s is %.64q; send "tenant", "limit" or "queue" and a duration, such as "tenant 30s"`,
-			hdrHold, value)
+		return fmt.Sprintf(`-ERR bad hold: %s is %.64q; send "tenant", "limit" or "queue" and a duration, `+
+			`such as "tenant 30s"`, hdrHold, value)
 	}
 	r.hold = holdRequest{length, scope}
 	return ""

@@ -144,7 +144,8 @@ func (l *taskLimits) checkFilters(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 	return l.checkServices(l.store.All(), append(others, cfg))
 }
 
-// checkServices rejects a limit whose tasks belong to different consumers, because each consumer has its own rates and holds.
+// checkServices rejects a limit whose tasks belong to different consumers, because each consumer has its own rates and
+// holds.
 func (l *taskLimits) checkServices(limits []*tasklimits.Limit, configs []*jsapi.ConsumerConfig) *jsapi.Error {
 	describe := func(service string) string {
 		if service == "" {

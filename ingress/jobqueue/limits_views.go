@@ -62,9 +62,10 @@ func (l *taskLimits) CheckWait(caller uint64, awaited *jsapi.JobInfo) *jsapi.Err
 	}
 	for j := range l.consumers {
 		if j.scheduler.Running(caller) && j.scheduler.Attempt(caller).Value == value {
-			return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("job %d holds a slot of the limit %q that job %d needs, "+
-				"so waiting for it could deadlock: wait in a workflow, which frees its slot, or take the waiting task out of "+
-				"the limit", caller, l.store.LimitOf(value).Name, awaited.Seq))
+			return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+				"job %d holds a slot of the limit %q that job %d needs, so waiting for it could deadlock: "+
+					"wait in a workflow, which frees its slot, or take the waiting task out of the limit",
+				caller, l.store.LimitOf(value).Name, awaited.Seq))
 		}
 	}
 	return nil

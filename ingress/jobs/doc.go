@@ -66,7 +66,8 @@
 //   - A held run has failed without using an attempt, usually together with a hold (held.go).
 //   - A tenant may have limits of its own, a weight and a pause, which the owner supplies (tenants.go).
 //   - A value is the part of a limit that one text of a label selects (values.go). A line holds the jobs of one lane and
-//     value (line.go), and a gate the lines that wait until a value has room (gate.go). A lone job may need no line (lone.go).
+//     value (line.go), and a gate the lines that wait until a value has room (gate.go). A lone job may need no
+//     line (lone.go).
 //   - A kept row saves a job's entry while a Rebuild replaces the index (kept.go).
 //   - A lease is ahead if its worker has asked for more jobs than it has slots (ahead.go).
 //   - A grace prolongs a lease whose worker could not renew it during an outage (grace.go).

@@ -157,7 +157,8 @@ func (s *Scheduler) Attempt(seq uint64) Attempt {
 	if l := s.leases.bySeq[seq]; l != nil {
 		return Attempt{
 			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits), Limits: l.limits,
-			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker, Tenant: l.lane.tenant, Value: l.value,
+			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker,
+			Tenant: l.lane.tenant, Value: l.value,
 		}
 	}
 	e, _ := s.rows.jobRow(seq)

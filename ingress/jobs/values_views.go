@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// The methods in this file report on limits, and on the jobs that lines hide from their lanes. They change nothing, and their
-// cost does not grow with the number of waiting jobs.
+// The methods in this file report on limits, and on the jobs that lines hide from their lanes. They change nothing, and
+// their cost does not grow with the number of waiting jobs.
 
 // maxSampledLines bounds the lines that Upcoming and Startable read.
 const maxSampledLines = 2 * MaxStep
@@ -116,7 +116,8 @@ func (ls *laneSet) sampleLines(tenant *Name) func(yield func(*line) bool) {
 	}
 }
 
-// upcomingInLines returns ready jobs that are in no list of a lane, by priority. Each priority has up to limit, oldest first.
+// upcomingInLines returns ready jobs that are in no list of a lane, by priority. Each priority has up to limit, oldest
+// first.
 func (ls *laneSet) upcomingInLines(tenant Name, limit int, now int64) (found [priorities][]pos) {
 	only := &tenant
 	if tenant == (Name{}) {
@@ -129,7 +130,8 @@ func (ls *laneSet) upcomingInLines(tenant Name, limit int, now int64) (found [pr
 			if i > 0 {
 				p, ok = ls.rows.nextInList(&ln.jobs, p)
 			}
-			if !ok || p.at > now || len(*first) == limit && (*first)[limit-1].before(p) {
+			outranked := len(*first) == limit && (*first)[limit-1].before(p)
+			if !ok || p.at > now || outranked {
 				break
 			}
 			if i > 0 || ln.waiting {
@@ -153,7 +155,8 @@ func (ls *laneSet) startableInLines(now int64) map[laneID]int64 {
 		seen[ln.id] = true
 		value, tenant := ln.id.value, ln.id.lane.tenant
 		if _, known := room[value]; !known && gt.allowedAt(value) < now+startHorizon && gt.holds.endOf(value) <= now {
-			room[value] = min(gt.freeSlots(value), ls.policy.valueRate(value).startsInHorizon(gt.paces.allowedAt(value), now))
+			paced := ls.policy.valueRate(value).startsInHorizon(gt.paces.allowedAt(value), now)
+			room[value] = min(gt.freeSlots(value), paced)
 		}
 		starts := min(int64(ln.jobs.count), room[value])
 		if t := ls.tenants[tenant]; t != nil {

@@ -116,7 +116,8 @@ type JobLease struct {
 
 // NoWorker reports whether a job queue's consumer has ready jobs, and no worker that waits for one or runs one.
 func (c *ConsumerInfo) NoWorker() bool {
-	if (c.Holds != nil || c.Limits != nil) && c.Runnable != nil && *c.Runnable == 0 { // an autoscaler rightly stops the workers
+	mayHoldJobs := c.Holds != nil || c.Limits != nil
+	if mayHoldJobs && c.Runnable != nil && *c.Runnable == 0 { // an autoscaler rightly stops the workers
 		return false
 	}
 	return c.Holdfast != nil && c.Holdfast.Ready > 0 && c.Holdfast.Running == 0 && c.NumWaiting == 0 && !c.Paused

@@ -85,7 +85,8 @@ func (b *seriesBuilder) addConsumers(s *engine.StreamReport, now time.Time) {
 		for _, name := range slices.Sorted(maps.Keys(c.Limits)) {
 			load := c.Limits[name]
 			samples = append(samples[:0],
-				sample{gauge: limitRunning, value: float64(load.Running)}, sample{gauge: limitWaiting, value: float64(load.Waiting)})
+				sample{gauge: limitRunning, value: float64(load.Running)},
+				sample{gauge: limitWaiting, value: float64(load.Waiting)})
 			if b.admit(len(samples)) {
 				b.addSamples(samples, account, label("consumer", c.Name), label("limit", name), stream)
 			}

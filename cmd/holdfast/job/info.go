@@ -282,7 +282,8 @@ func (q *queue) explainLimit(limit *jsapi.JobLimit) string {
 		return fmt.Sprintf("%s runs as many jobs as it may, which is %s. To raise that: %s",
 			subject, limit.Setting, command("edit", "--max-running", "N"))
 	default:
-		return fmt.Sprintf("%s has used its rate of %s. To raise it: %s", subject, limit.Setting, command("edit", "--rate", "RATE"))
+		return fmt.Sprintf("%s has used its rate of %s. To raise it: %s",
+			subject, limit.Setting, command("edit", "--rate", "RATE"))
 	}
 }
 

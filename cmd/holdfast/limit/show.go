@@ -40,7 +40,8 @@ func describe(w io.Writer, list *jobclient.LimitList) {
 	const columns = "RUNNING\tWAITING\tMAX RUNNING\tRATE\tBURST\tNOTES"
 	natsclient.Line(w, "LIMIT\tTASKS\tBY\t"+columns)
 	for _, l := range list.Limits {
-		describeRow(w, "%s\t%s\t%s", []any{l.Name, strings.Join(l.Tasks, ", "), cmp.Or(l.By, "-")}, l.LimitLoad, l.Allowance, nil)
+		cells := []any{l.Name, strings.Join(l.Tasks, ", "), cmp.Or(l.By, "-")}
+		describeRow(w, "%s\t%s\t%s", cells, l.LimitLoad, l.Allowance, nil)
 	}
 	if len(list.Values) > 0 {
 		natsclient.Line(w, "\nVALUE\t"+columns)
@@ -62,6 +63,7 @@ func describeRow(w io.Writer, format string, cells []any, load jsapi.LimitLoad, 
 	if a.Paused {
 		notes = append(notes, "paused")
 	}
-	natsclient.Line(w, format+"\t%d\t%d\t%s\t%s\t%d\t%s", append(cells, load.Running, load.Waiting,
-		natsclient.LimitText(a.MaxRunning), cmp.Or(a.Rate, natsclient.Unlimited), max(a.Burst, 1), strings.Join(notes, ", "))...)
+	cells = append(cells, load.Running, load.Waiting, natsclient.LimitText(a.MaxRunning),
+		cmp.Or(a.Rate, natsclient.Unlimited), max(a.Burst, 1), strings.Join(notes, ", "))
+	natsclient.Line(w, format+"\t%d\t%d\t%s\t%s\t%d\t%s", cells...)
 }

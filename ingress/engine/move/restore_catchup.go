@@ -56,7 +56,8 @@ func (r *restore) storeErasures(ctx context.Context) error {
 	return erasure.Store(ctx, r.m.cfg.Meta, r.Account, r.queue.Name, marks)
 }
 
-// prepareCatchUp stores the limits of the replaced queue and its tenants' settings, and the state that makes the queue catch up.
+// prepareCatchUp stores the limits of the replaced queue and its tenants' settings, and the state that makes the queue catch
+// up.
 func (r *restore) prepareCatchUp(ctx context.Context) error {
 	if err := r.copyTenants(ctx); err != nil {
 		return err
@@ -114,9 +115,10 @@ func (r *restore) copyLimits(ctx context.Context) error {
 // eachPageOfReplaced visits the rows of the existing queue in a range, if there is such a queue. No page is empty.
 func (r *restore) eachPageOfReplaced(from, to []byte, visit func([]restored.Row) error) error {
 	id, prefix := r.queueStream().replaces.id, len(restored.StoredKey(nil))
-	for from = restored.StoredKey(from); id != 0 && from != nil; {
+	from, to = restored.StoredKey(from), restored.StoredKey(to)
+	for id != 0 && from != nil {
 		var rows []restored.Row
-		resume, err := r.m.cfg.Store.JobRows(id, from, restored.StoredKey(to), settingsPerPage, func(key, value []byte) bool {
+		resume, err := r.m.cfg.Store.JobRows(id, from, to, settingsPerPage, func(key, value []byte) bool {
 			rows = append(rows, restored.Row{Key: bytes.Clone(key[prefix:]), Value: bytes.Clone(value)})
 			return true
 		})

@@ -53,10 +53,11 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 	if !valid {
 		return badRequest("invalid %s: use a number of bytes", hdrMaxResult)
 	}
-	var err *jsapi.Error
-	if o.caller, err = callerOf(call); err != nil {
+	caller, err := callerOf(call)
+	if err != nil {
 		return err
 	}
+	o.caller = caller
 	if req.Seqs != nil {
 		o.search = &outcomeSearch{queue: q, asked: req.Seqs, limit: replySpace(call), watch: o.addWatch}
 		o.search.maxResult = o.maxResult

@@ -15,7 +15,8 @@ import (
 type Limits interface {
 	// All returns the limits, sorted by name.
 	All() []jsapi.LimitInfo
-	// NextValue returns the first value of the same limit above a name that has settings, a hold, or running or waiting jobs.
+	// NextValue returns the first value of the same limit above a name that has settings, a hold, or running or waiting
+	// jobs.
 	NextValue(after jobs.Name) (value jobs.Name, ok bool)
 	// DescribeValue leaves the field Value empty if the value's last job has left the queue.
 	DescribeValue(value jobs.Name) jsapi.LimitValueInfo

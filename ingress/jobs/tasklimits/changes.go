@@ -64,7 +64,10 @@ func (s *Store) Prepare(patches map[string]declare.Patch) (*Change, *jsapi.Error
 	if values > maxPerRequest {
 		return nil, badRequest("the request has more than %d values: send the rest in another", maxPerRequest)
 	}
-	return c, c.checkAll()
+	if err := c.checkAll(); err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
 // prepareLimit adds the change of one limit, and returns the number of values that it names.
@@ -134,8 +137,11 @@ func parseTasks(value json.RawMessage) (tasks []string, problem string) {
 		return nil, fmt.Sprintf("invalid tasks %.64s: use a list of 1 to %d names", value, maxTasks)
 	}
 	for _, task := range tasks {
-		keyed := task == "*" || strings.HasSuffix(task, ".*") // the name of a task whose subject is the key
-		if len(task) > maxTaskLength || !jsapi.ValidLiteral(task) && (!keyed || !jsapi.ValidLiteral(task[:len(task)-1]+"key")) {
+		literal := task
+		if task == "*" || strings.HasSuffix(task, ".*") { // the name of a task whose subject is the key
+			literal = strings.TrimSuffix(task, "*") + "key"
+		}
+		if len(task) > maxTaskLength || !jsapi.ValidLiteral(literal) {
 			return nil, fmt.Sprintf("invalid task %.64q: use up to %d bytes without spaces, wildcards or empty tokens",
 				task, maxTaskLength)
 		}
@@ -203,7 +209,7 @@ func (s *Store) prepareValue(c *Change, l *Limit, text string, patch declare.Pat
 	case old == none:
 		l.Configured++
 	}
-	c.Values = append(c.Values, ValueSettings{value, text, own})
+	c.Values = append(c.Values, ValueSettings{own, value, text})
 	return ""
 }
 
@@ -224,8 +230,8 @@ func (c *Change) checkAll() *jsapi.Error {
 	for _, l := range c.Limits() {
 		for _, task := range l.Tasks {
 			if other := limitOf[task]; other != "" {
-				return badRequest("the task %q would have the limits %q and %q, but may have only one: remove it from the other",
-					task, other, l.Name)
+				return badRequest("the task %q would have the limits %q and %q, but may have only one: "+
+					"remove it from the other", task, other, l.Name)
 			}
 			limitOf[task] = l.Name
 		}

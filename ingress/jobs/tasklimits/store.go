@@ -28,9 +28,9 @@ type Limit struct {
 
 // ValueSettings is the row of a value.
 type ValueSettings struct {
+	jsapi.Allowance
 	Name  jobs.Name `json:"-"`
 	Value string    `json:"value"`
-	jsapi.Allowance
 }
 
 // cachedValue has the allowance of a value with what it inherits.

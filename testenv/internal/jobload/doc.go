@@ -8,8 +8,8 @@
 // delayed beyond the end of the run. Workers fetch one job at a time. They nak 5% of the deliveries, delete a few running
 // jobs, abandon a few, and fail or term the jobs that are marked for it. A tenant may hold two leases.
 //
-// With Config.Limits, a service runs a third of the jobs. They have one of 13 sites, each of which may hold two leases, and one
-// site also has a rate with a burst.
+// With Config.Limits, a service runs a third of the jobs. They have one of 13 sites, each of which may hold two leases, and
+// one site also has a rate with a burst.
 //
 // # Check
 //

@@ -92,7 +92,8 @@ func drained(ctx context.Context, js jetstream.JetStream, consumer string) error
 		want.Delayed = stored[parkedSubject]
 	}
 	if stored[runSubject]+stored[fetchSubject]+limit.Running+limit.Waiting > 0 || *reply.Holdfast != want {
-		return fmt.Errorf("the queue holds %v, and %s counts %+v and in its limit %+v", stored, consumer, *reply.Holdfast, limit)
+		return fmt.Errorf("the queue holds %v, and %s counts %+v and in its limit %+v",
+			stored, consumer, *reply.Holdfast, limit)
 	}
 	return nil
 }

@@ -87,7 +87,8 @@ type client struct {
 // Start creates the queue and starts the clients. All nodes must be running. The caller calls Close.
 func Start(ctx context.Context, cfg Config) (*Load, error) {
 	l := &Load{
-		urls: cfg.URLs, limits: cfg.Limits, start: time.Now(), saw: history{jobs: map[string]*job{}}, doomed: map[string]bool{},
+		urls: cfg.URLs, limits: cfg.Limits, start: time.Now(),
+		saw: history{jobs: map[string]*job{}}, doomed: map[string]bool{},
 	}
 	publishCtx, stopPublishers := context.WithCancel(ctx)
 	workCtx, stopWorks := context.WithCancel(ctx)
