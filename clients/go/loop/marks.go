@@ -40,8 +40,8 @@ func RetryAfter(err error, delay time.Duration) error {
 	return unlessNil(err, RetryError{err, min(max(delay, 0), wire.MaxDelay)})
 }
 
-// Hold returns a [HoldError] for the scope "tenant", "limit" or "queue", or nil for nil. Without a positive delay, the hold lasts a
-// second, and the job backs off.
+// Hold returns a [HoldError] for the scope "tenant", "limit" or "queue", or nil for nil. Without a positive delay, the
+// hold lasts a second, and the job backs off.
 func Hold(err error, scope string, delay time.Duration) error {
 	if delay <= 0 {
 		return unlessNil(err, HoldError{err, scope + " 1s"})
