@@ -68,19 +68,20 @@ func (s *server) call(ctx context.Context, verb, queue string, request *apiReque
 		return s.optionsErr
 	}
 	var fields any = request
-	if request.withData {
+	switch {
+	case request.withData:
 		fields = struct {
 			*apiRequest
 
 			Data bool `json:"data"`
 		}{request, true}
-	} else if request.withoutTenant {
+	case request.withoutTenant:
 		fields = struct {
 			*apiRequest
 
 			Tenant string `json:"tenant"`
 		}{request, ""}
-	} else if request.limitValue != nil {
+	case request.limitValue != nil:
 		fields = struct {
 			*apiRequest
 

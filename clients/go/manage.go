@@ -192,8 +192,8 @@ func (f Filter) labels() (Labels, error) {
 // selection returns the conditions of a call that changes jobs, without the state.
 func (f Filter) selection(call string) (apiRequest, error) {
 	if f.AllTenants == (f.Tenant != "") {
-		return apiRequest{}, invalidf("the filter of a %s needs either a Tenant, or AllTenants for the jobs of the whole queue",
-			call)
+		return apiRequest{}, invalidf(
+			"the filter of a %s needs either a Tenant, or AllTenants for the jobs of the whole queue", call)
 	}
 	labels, err := f.labels()
 	return apiRequest{Task: f.Task, Tenant: f.Tenant, Labels: labels, AllTenants: f.AllTenants && labels != nil}, err
@@ -359,7 +359,9 @@ type removalOptions struct {
 }
 
 func (f Filter) newRemoval(labels Labels) *removalOptions {
-	options := &removalOptions{Token: rand.Text(), Task: f.Task, Permanent: f.Permanent, SkipFailureTasks: f.SkipFailureTasks}
+	options := &removalOptions{
+		Token: rand.Text(), Task: f.Task, Permanent: f.Permanent, SkipFailureTasks: f.SkipFailureTasks,
+	}
 	if f.State == "" {
 		options.Selection = &apiRequest{Task: f.Task, Tenant: f.Tenant, Labels: labels}
 	}

@@ -21,7 +21,7 @@ type LimitHandle struct {
 // Limit returns the limit with a name, which bounds the running jobs and the rate of some tasks. It sends nothing.
 func (q *Queue) Limit(name string) *LimitHandle { return &LimitHandle{queue: q, name: name} }
 
-// Value returns the handle for the jobs that have this value of the limit's label. Jobs without that label have the value "".
+// Value returns the handle for the jobs with this value of the limit's label. Jobs without that label have the value "".
 func (l *LimitHandle) Value(value string) *LimitHandle {
 	return &LimitHandle{queue: l.queue, name: l.name, value: &value}
 }

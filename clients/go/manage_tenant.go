@@ -81,7 +81,8 @@ func (s *TenantSettings) patch(defaultName string) (map[string]any, error) {
 		case field.value == TenantDefault:
 			patch[field.key] = nil
 		case field.value < field.lowest || field.value > field.highest:
-			return nil, invalidf("%s must be from 1 to %d, or %s, not %d", field.name, field.highest, defaultName, field.value)
+			return nil, invalidf("%s must be from 1 to %d, or %s, not %d",
+				field.name, field.highest, defaultName, field.value)
 		case field.value != 0:
 			patch[field.key] = field.value
 		}

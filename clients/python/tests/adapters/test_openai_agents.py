@@ -289,8 +289,9 @@ def test_mcp_tools_are_called_once(h: Harness, mock: MockModel, tmp_path: Path) 
             requests, h.kills = mock.distinct_requests(), True
             mock.requests.clear()
             log.unlink()
-            assert await h.finish(h.start(lambda: output_of(agent))) == "done"
-            assert mock.distinct_requests() == requests
+            answers = iter([{"approved": True, "args": {"item": "ink"}}, True])  # the edit of an MCP call is rejected
+            assert await h.finish(h.start(lambda: output_of(agent)), lambda _: next(answers)) == "done"
+            assert mock.distinct_requests() == requests and len(h.asks) == 2
 
     asyncio.run(main())
     assert log.read_text().splitlines() == ["stock pen", "stock pen", "stock nothing", "order pen"]

@@ -181,6 +181,24 @@ func (p *program) find(client *holdfast.Client, c *command) *rawRef {
 	return p.handles[c.Handle]
 }
 
+func describeJob(info *holdfast.Info[json.RawMessage, json.RawMessage]) object {
+	steps := []string{}
+	for _, step := range info.Steps {
+		steps = append(steps, step.Name)
+	}
+	value := object{"seq": info.Seq, "state": info.State, "attempts": info.Attempts, "steps": steps}
+	if info.HeldBy == "hold" {
+		value["held_by"], value["due"] = info.HeldBy, info.Due
+	}
+	if info.Labels != nil {
+		value["labels"] = info.Labels
+	}
+	if info.Limit.Name != "" {
+		value["limit"] = info.Limit
+	}
+	return value
+}
+
 func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 	switch c.Do {
 	case "info":
@@ -188,21 +206,7 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		steps := []string{}
-		for _, step := range info.Steps {
-			steps = append(steps, step.Name)
-		}
-		value := object{"seq": info.Seq, "state": info.State, "attempts": info.Attempts, "steps": steps}
-		if info.HeldBy == "hold" {
-			value["held_by"], value["due"] = info.HeldBy, info.Due
-		}
-		if info.Labels != nil {
-			value["labels"] = info.Labels
-		}
-		if info.Limit.Name != "" {
-			value["limit"] = info.Limit
-		}
-		return value, nil
+		return describeJob(info), nil
 	case "result":
 		return job.Result(ctx)
 	case "follow":
