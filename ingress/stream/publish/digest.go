@@ -70,19 +70,19 @@ func (o *Op) resolveDigest(s *plan.Stream) (stop bool) {
 }
 
 // checkDigest validates a publish with a message as a new job, even if it will store none. It returns its unique name.
-func (o *Op) checkDigest(s *plan.Stream) (name jobs.Name, err *jsapi.Error) {
+func (o *Op) checkDigest(s *plan.Stream) (name jobs.Name, _ *jsapi.Error) {
 	t := o.target
-	if err = t.jobs.Digests().CheckLevel(); err != nil {
+	if err := t.jobs.Digests().CheckLevel(); err != nil {
 		return name, err
 	}
 	if !t.jobs.rules.History {
 		return name, jsapi.WithText(jsapi.CodeBadRequest,
 			"a message needs a queue with history: set the queue's metadata "+jsapi.MetaHistory)
 	}
-	if _, err = t.CheckJob(s, o.subject, o.header, o.payload); err != nil {
+	if _, err := t.CheckJob(s, o.subject, o.header, o.payload); err != nil {
 		return name, err
 	}
-	if err = t.checkArguments(o.payload); err != nil {
+	if err := t.checkArguments(o.payload); err != nil {
 		return name, err
 	}
 	job, _ := t.jobs.rules.Read(o.asMessage())
