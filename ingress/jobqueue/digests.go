@@ -20,7 +20,7 @@ const messageIDPeriod = 24 * time.Hour
 // digests implements publish.Digests.
 type digests struct {
 	queue *Queue
-	// ids has the job that has got each recent message. A mailbox cannot keep these, because a repeat may come after its end.
+	// ids has the job that has got each recent message. A mailbox cannot keep these, because it ends with its job.
 	ids Enqueues
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log"
 	"os"
 	"path/filepath"
 	"slices"
@@ -40,7 +39,8 @@ type mail struct {
 
 func TestMain(m *testing.M) {
 	if path := os.Getenv(mailVariable); path != "" {
-		log.Fatal(sendMails(path))
+		fmt.Fprintln(os.Stderr, sendMails(path))
+		os.Exit(1)
 	}
 	m.Run()
 }

@@ -46,8 +46,6 @@ func (c *addCmd) Validate() error {
 		return errors.New("--lines reads standard input; leave the payload out")
 	case c.Lines && c.waits():
 		return errors.New(`--wait takes one job; with --lines, give --batch and use "holdfast job wait --batch"`)
-	case o.Message != "" && o.Unique == "":
-		return errors.New("--message needs --unique, which names the job that gets it")
 	case c.Lines && cmp.Or(o.ID, o.Unique, o.Debounce) != "":
 		return errors.New("--id, --unique and --debounce name one job, so they do not work with --lines")
 	}

@@ -29,6 +29,7 @@ func (m *messageFlag) Decode(ctx *kong.DecodeContext) error {
 	case value.IsEOL() || !json.Valid([]byte(value.String())):
 		return fmt.Errorf(`the topic %.64q needs JSON as the next argument, such as '{"disk":"full"}'`, topic.String())
 	}
-	*m = messageFlag(topic.String() + " " + jsapi.MessageInBase64 + base64.StdEncoding.EncodeToString([]byte(value.String())))
+	encoded := base64.StdEncoding.EncodeToString([]byte(value.String()))
+	*m = messageFlag(topic.String() + " " + jsapi.MessageInBase64 + encoded)
 	return nil
 }

@@ -34,6 +34,9 @@ func (o *jobOptions) headerLines() (string, error) {
 	if o.BackoffMax != nil && o.Backoff == nil {
 		return "", errors.New("--backoff-max needs --backoff")
 	}
+	if o.Message != "" && o.Unique == "" {
+		return "", errors.New("--message needs --unique, which names the job that gets it")
+	}
 	for name, value := range o.flagHeaders() {
 		if _, repeated := headers[name]; repeated {
 			return "", fmt.Errorf("--header: another flag sets %s too; give only one of them", name)

@@ -73,7 +73,8 @@ func (o *Op) Done(p *plan.Planner) {
 // Fail implements plan.Op. It replies with error 10008. certain means that this publish was not stored and never will be.
 func (o *Op) Fail(certain bool) { //nolint:revive // flag-parameter: certain is a fact, not a mode
 	text := TextUnknown
-	if certain && len(o.parsed.MsgID) == 0 && o.message == nil { // with an ID, an earlier attempt of the client may be stored
+	mayHaveID := len(o.parsed.MsgID) > 0 || o.message != nil
+	if certain && !mayHaveID { // with an ID, an earlier attempt of the client may be stored
 		text = TextNotStored
 	}
 	o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, text)
