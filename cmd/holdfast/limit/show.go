@@ -41,7 +41,7 @@ func describe(w io.Writer, list *jobclient.LimitList) {
 	natsclient.Line(w, "LIMIT\tTASKS\tBY\t"+columns)
 	for _, l := range list.Limits {
 		cells := []any{l.Name, strings.Join(l.Tasks, ", "), cmp.Or(l.By, "-")}
-		describeRow(w, "%s\t%s\t%s", cells, l.LimitLoad, l.Allowance, nil)
+		describeRow(w, cells, l.LimitLoad, l.Allowance, nil)
 	}
 	if len(list.Values) > 0 {
 		natsclient.Line(w, "\nVALUE\t"+columns)
@@ -54,16 +54,16 @@ func describe(w io.Writer, list *jobclient.LimitList) {
 		if !v.HeldUntil.IsZero() {
 			notes = append(notes, fmt.Sprintf("on hold for %v", time.Until(v.HeldUntil).Round(time.Second)))
 		}
-		describeRow(w, "%s", []any{cmp.Or(v.Value, `""`)}, v.LimitLoad, list.Limits[0].Inherit(v.Allowance), notes)
+		describeRow(w, []any{cmp.Or(v.Value, `""`)}, v.LimitLoad, list.Limits[0].Inherit(v.Allowance), notes)
 	}
 }
 
-// describeRow prints the first cells in their format, and then the columns that limits and values share.
-func describeRow(w io.Writer, format string, cells []any, load jsapi.LimitLoad, a jsapi.Allowance, notes []string) {
+// describeRow prints the first cells, and then the columns that limits and values share.
+func describeRow(w io.Writer, cells []any, load jsapi.LimitLoad, a jsapi.Allowance, notes []string) {
 	if a.Paused {
 		notes = append(notes, "paused")
 	}
 	cells = append(cells, load.Running, load.Waiting, natsclient.LimitText(a.MaxRunning),
 		cmp.Or(a.Rate, natsclient.Unlimited), max(a.Burst, 1), strings.Join(notes, ", "))
-	natsclient.Line(w, format+"\t%d\t%d\t%s\t%s\t%d\t%s", cells...)
+	natsclient.Line(w, "%v"+strings.Repeat("\t%v", len(cells)-1), cells...)
 }
