@@ -182,7 +182,7 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 		"add Q --retry-base 7h": "retry_max", "add Q --subjects a..b": "subject", "add Q --max-bytes big": "not a size",
 		"redrive Q --limit 0": "--limit", "redrive Q --seq 0": "--seq", "dead Q --filter a..b": "--filter",
 		"redrive Q --seq=": "not a sequence", "redrive Q --seq 1,,2": "not a sequence", "edit Q": "give a setting",
-		"redrive Q --filter a --filter b": "--filter takes one value", "cancel Q -f": "--seq or --filter",
+		"redrive Q --filter a --filter b": "--filter takes one value", "cancel Q -f": "--seq, --filter or",
 		"purge Q -f --filter=": "--filter is empty", "cancel Q --seq 1 --filter a": "can't be used together",
 		"edit Q --max-msgs 0": "or unlimited", "pause Q --for 0": "is zero", "add Q --max-waiting 0": "--max-waiting",
 		"ls --password p": "--user", "ls --tlscert c": "--tlskey", "ls --js-domain a.b": "--js-domain",

@@ -21,7 +21,8 @@ type Rerun struct {
 // reply of JOB.INFO.
 //
 // The new job has the subject, payload, tenant, key, labels, priority, attempts, timeout and backoff of the old one, and is
-// due at once. It has no ID, because that still names the record; no batch or parent, because those have counted the outcome; and
+// due at once. It has no ID, because that still names the record; no batch or parent, because those have counted the
+// outcome; and
 // no checkpoint. A dead job whose letter still exists should be redriven instead.
 func NewRerun(queue *jsapi.StreamConfig, job *jsapi.JobInfo) (*Rerun, error) {
 	switch {

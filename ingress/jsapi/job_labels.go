@@ -20,8 +20,9 @@ const (
 	LevelLabels = 17
 	// MaxJobLabels is the most labels of a job or a selection.
 	MaxJobLabels = 4
-	// MaxLabelName and MaxLabelValue are in bytes.
-	MaxLabelName  = 32
+	// MaxLabelName is the most bytes of a label's name.
+	MaxLabelName = 32
+	// MaxLabelValue is the most bytes of a label's value.
 	MaxLabelValue = 255
 	// MaxCountedByLabel is the most jobs that one request counts by label.
 	MaxCountedByLabel = 100_000
@@ -31,7 +32,7 @@ const (
 // HdrJobLabels. The zero value has none.
 //
 // A conversion and UnmarshalJSON do not validate the text. The methods accept any text, and ParseLabels checks it.
-type Labels string //nolint:recvcheck // only UnmarshalJSON changes it
+type Labels string
 
 // NewLabels validates labels. An empty map gives the zero value.
 func NewLabels(values map[string]string) (Labels, error) {
@@ -192,6 +193,9 @@ func CheckLabelSelection(labels Labels, tenant string, allTenants bool) (Labels,
 
 // ErrAllTenantsRequired rejects a selection by label that names no tenant, but matches the job of one.
 func ErrAllTenantsRequired() *Error {
-	return WithText(CodeBadRequest,
-		"the labels select jobs of a tenant, and other tenants may use the same values: name the tenant, or ask for all tenants")
+	return WithText(
+		CodeBadRequest,
+		"the labels select jobs of a tenant, and other tenants may use the same values: "+
+			"name the tenant, or ask for all tenants",
+	)
 }

@@ -38,7 +38,7 @@ func DescribeLabels(labels jsapi.Labels) string {
 
 // TenantScope is the flag with which a change by label reaches the jobs of any tenant.
 type TenantScope struct {
-	AllTenants bool `help:"Let --label select the jobs of all tenants. If it matches the job of a tenant, this or --tenant is needed."`
+	AllTenants bool `help:"Let --label select the jobs of all tenants. A change of a tenant's jobs needs this or --tenant."`
 }
 
 // Check rejects the flag where it would be ignored.
@@ -70,7 +70,12 @@ func SecondPassOf(search *jsapi.JobSearchRequest) *jsapi.JobListRequest {
 }
 
 // takeSecondPass ends a cancel by label, and adds the reply to that of its first pass.
-func (c *Client) takeSecondPass(ctx context.Context, queue string, req jsapi.JobBulkRequest, sum *jsapi.JobBulkResponse) error {
+func (c *Client) takeSecondPass(
+	ctx context.Context,
+	queue string,
+	req jsapi.JobBulkRequest,
+	sum *jsapi.JobBulkResponse,
+) error {
 	if len(sum.Stopping) > 0 {
 		Line(c.Stderr, "Waiting for the workers of %s to stop...", Count(uint64(len(sum.Stopping)), "job"))
 	}

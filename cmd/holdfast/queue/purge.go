@@ -44,7 +44,8 @@ func (k *purgeCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		subjects := stream.Config.Subjects
-		if k.Filter != nil && !k.Dead && !k.History && result.Count == 0 && !jsapi.SubjectListsOverlap(subjects, []string{*k.Filter}) {
+		if k.Filter != nil && !k.Dead && !k.History && result.Count == 0 &&
+			!jsapi.SubjectListsOverlap(subjects, []string{*k.Filter}) {
 			return fmt.Errorf("--filter takes a subject, and %s matches none of the subjects of %s, which are %s",
 				*k.Filter, k.Name, strings.Join(subjects, ", "))
 		}
@@ -136,7 +137,10 @@ func (k *purgeCmd) purgeStream(ctx context.Context, c *client, stream *jsapi.Str
 			return 0, err
 		}
 		if now.State.LastSeq != stream.State.LastSeq {
-			return 0, fmt.Errorf("%s got new jobs during the prompt, so nothing was removed; stop its producers, or add --force", name)
+			return 0, fmt.Errorf(
+				"%s got new jobs during the prompt, so nothing was removed; stop its producers, or add --force",
+				name,
+			)
 		}
 		body.Sequence = 0
 	}
@@ -211,7 +215,13 @@ func (r *jobRemoval) removeSequences(ctx context.Context, seqs []uint64) error {
 // remove asks, and then removes the sorted sequences. what describes them.
 func (r *jobRemoval) remove(ctx context.Context, what string, seqs []uint64, options *jsapi.RemovalOptions) error {
 	c, queue := r.client, r.result.Stream
-	req := &jsapi.JobBulkRequest{Action: r.action, Seqs: seqs, Children: r.children, Removal: options, SecondPass: r.secondPass}
+	req := &jsapi.JobBulkRequest{
+		Action:     r.action,
+		Seqs:       seqs,
+		Children:   r.children,
+		Removal:    options,
+		SecondPass: r.secondPass,
+	}
 	if !r.force && len(seqs) > 0 {
 		effects, err := c.DescribeRemoval(ctx, queue, req)
 		if err == nil {

@@ -18,6 +18,10 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 	if req.View != jsapi.JobViewLimits && (req.Name != "" || req.Value != nil) {
 		return badRequest(`"name" and "value" need the view "limits"`)
 	}
+	return checkFieldsOfView(req)
+}
+
+func checkFieldsOfView(req *jsapi.JobListRequest) *jsapi.Error {
 	accepted := jsapi.JobListRequest{View: req.View}
 	var isValid bool
 	var rule string

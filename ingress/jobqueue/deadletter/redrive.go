@@ -68,9 +68,15 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 		call.Error(err)
 		return
 	}
-	at := cursor{options: how, limit: req.Limit, tenant: jobs.TenantName(req.Tenant), labels: labels, PurgeCursor: plan.PurgeCursor{
-		Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
-	}}
+	at := cursor{
+		options: how,
+		limit:   req.Limit,
+		tenant:  jobs.TenantName(req.Tenant),
+		labels:  labels,
+		PurgeCursor: plan.PurgeCursor{
+			Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
+		},
+	}
 	o := q.newRedrive(call, at)
 	o.asked = req.Seq
 	if labels != "" && req.Tenant == "" && !req.AllTenants {

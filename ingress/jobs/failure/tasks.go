@@ -153,7 +153,8 @@ func (t *Tasks) Limits(task string) jobs.Limits {
 	return jobs.Limits{}
 }
 
-// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, labels, priority,
+// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, labels,
+// priority,
 // time of firing and application headers, such as the trace context.
 func headerOf(m *record.Message, declared map[string]string) []byte {
 	block := jsapi.AppendHeader(beginHeader(declared), hdrOf, strconv.FormatUint(m.Seq, 10))

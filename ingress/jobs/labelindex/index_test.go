@@ -68,7 +68,8 @@ func TestACursorFindsExactlyTheJobsWithAllItsLabels(t *testing.T) {
 					want = append(want, job.Seq)
 				}
 			}
-			for cursor, seq, next := Select(labels, tenant), uint64(0), uint64(1); next != 0; {
+			for cursor, next := Select(labels, tenant), uint64(1); next != 0; {
+				var seq uint64
 				seq, next = cursor.Next(index.Rows, next)
 				if seq != 0 {
 					got = append(got, seq)

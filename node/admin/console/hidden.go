@@ -33,10 +33,18 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if hidden, known := withoutContents(body); known {
+		return hidden, nil
+	}
+	return nil, denied
+}
+
+// withoutContents hides the contents of a response, and reports whether it knows its type.
+func withoutContents(body any) (hidden any, known bool) {
 	switch b := body.(type) {
 	case preview:
 		b.hideContents()
-		return b, nil
+		return b, true
 	case messagePage:
 		for i := range b.Messages {
 			b.Messages[i].hideContents()
@@ -52,20 +60,24 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 	case askPage:
 		hideQuestions(b.Asks)
 	case removalList:
-		for _, r := range b.Removals {
-			if r.Selection != nil && r.Selection.Labels != "" {
-				r.Selection = nil
-			}
-		}
+		b.hideLabels()
 	case relatives:
 		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
 	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, tenantList, limitList, workflow,
 		jsapi.JobStatsResponse:
 	default:
-		return nil, denied
+		return nil, false
 	}
-	return body, nil
+	return body, true
+}
+
+func (l removalList) hideLabels() {
+	for _, r := range l.Removals {
+		if r.Selection != nil && r.Selection.Labels != "" {
+			r.Selection = nil
+		}
+	}
 }
 
 func (r *relatives) hideContents() {
