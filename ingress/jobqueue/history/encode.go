@@ -113,7 +113,7 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |
 		r.RedrivenWith | r.KeptFor | r.Removal | r.UnfinishedChildren | r.HeldRuns | r.UnreadSeq
 	return required && texts+lists == 0 && !hasFlag(r) && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
-		!hasDeadline(r) && r.Journal == nil && r.ClockOffset == 0
+		!hasDeadline(r) && r.Journal == nil && r.Limit == nil && r.ClockOffset == 0
 }
 
 func hasFlag(r *jsapi.JobInfo) bool {

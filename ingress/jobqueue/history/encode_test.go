@@ -35,6 +35,7 @@ func TestRecordsAreEncodedAsByMarshal(t *testing.T) {
 		[]jsapi.JobError{{Time: at, Reason: "nak"}},
 		[]jsapi.JobSignal{{Name: "s"}},
 		&jsapi.JobJournal{Entries: 1},
+		&jsapi.JobLimit{},
 		[]jsapi.JobWait{{Name: "w"}},
 		[]jsapi.JobAsk{{ID: "a", Asked: at}},
 		map[string]int{"t": 1},
