@@ -40,7 +40,7 @@ type mail struct {
 func TestMain(m *testing.M) {
 	if path := os.Getenv(mailVariable); path != "" {
 		fmt.Fprintln(os.Stderr, sendMails(path))
-		os.Exit(1)
+		return
 	}
 	m.Run()
 }
