@@ -35,12 +35,12 @@ func (l *LimitLoad) Add(other LimitLoad) {
 
 // LimitSettings are what JOB.CONFIGURE has set for one limit of a queue.
 type LimitSettings struct {
+	Allowance
 	Name string `json:"name"`
 	// Tasks are sorted, and named as in JobTaskStats.
 	Tasks []string `json:"tasks"`
 	// By is the label whose values each have the Allowance. Without it, all jobs have the value "".
 	By string `json:"by,omitempty"`
-	Allowance
 }
 
 // Inherit returns the allowance of a value that has these settings of its own.
@@ -59,9 +59,9 @@ type LimitInfo struct {
 
 // LimitValueInfo describes the own settings and the load of one value of a limit.
 type LimitValueInfo struct {
-	Value string `json:"value"`
 	Allowance
 	LimitLoad
+	Value string `json:"value"`
 	// HeldUntil is the end of the value's hold, or zero.
 	HeldUntil time.Time `json:"held_until,omitzero"`
 }
