@@ -17,7 +17,7 @@ import (
 type agentsConfig struct {
 	reportConfig
 
-	Python   string `required:"" placeholder:"FILE" help:"A Python with the packages of agents-requirements.txt."`
+	Python   string `required:"" placeholder:"FILE" help:"A Python with the packages of requirements.txt."`
 	Only     string `placeholder:"REGEXP" help:"Only the rows with a matching title."`
 	Rounds   int    `default:"3" help:"Rounds; every value is a median over them."`
 	Holdfast string `type:"existingfile" placeholder:"FILE" help:"Measure this binary instead of a new build."`

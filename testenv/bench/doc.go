@@ -1,6 +1,7 @@
 // Command bench compares Holdfast with nats-server's JetStream on one machine, in one interleaved run, and
 // prints a markdown table. `make bench-compare` runs it; testenv/bench/benchmarks.md explains it.
 // `bench jobs` measures job queues instead: speed beside other job systems, memory, timing and large loads.
+// `bench applications` measures the Python and Node libraries with typed objects, beside Celery, arq, BullMQ and DBOS.
 // `bench workflows` measures durable workflows beside Restate and DBOS.
 // `bench agents` measures Pydantic AI's agents beside the same agents on DBOS.
 // `bench output` measures the delay of streamed tokens beside an ordinary stream and DBOS.

@@ -22,6 +22,8 @@ func main() {
 		Verify   verifyConfig   `cmd:"" help:"Measure the delay of a steady load while the replicas are verified."`
 		Growth   growthConfig   `cmd:"" help:"Measure how much of its rate each work keeps at ten times its size."`
 
+		Applications applicationsConfig `cmd:"" help:"Measure ordinary Python and Node applications beside four peers."`
+
 		Workflows workflowsConfig `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
 		Agents    agentsConfig    `cmd:"" help:"Measure Pydantic AI's agents beside the same agents on DBOS."`
 		Output    outputConfig    `cmd:"" help:"Measure the delay of streamed tokens beside an ordinary stream and DBOS."`
@@ -37,6 +39,8 @@ func main() {
 	switch parsed.Command() {
 	case "jobs":
 		err = measureJobs(ctx, &cli.Jobs, os.Stdout, os.Stderr)
+	case "applications":
+		err = measureApplications(ctx, &cli.Applications, os.Stdout, os.Stderr)
 	case "workflows":
 		err = measureWorkflows(ctx, &cli.Workflows, os.Stdout, os.Stderr)
 	case "agents":

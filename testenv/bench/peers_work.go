@@ -50,6 +50,7 @@ type step struct {
 	Steps     int     `json:"steps"`   // if above 0, the jobs are workflows
 	Clients   int     `json:"clients"` // the connections of opEnqueue, if more than one
 	URL       string  `json:"url"`
+	Shape     string  `json:"shape,omitempty"` // the kind of the objects in appbench.py
 }
 
 // A stepResult is the reply to a step.

@@ -21,16 +21,21 @@ bench-workflows bench-http:
 	PATH=$$(echo $(CURDIR)/.cache/restate/node_modules/@restatedev/restate-server-*/bin):$$PATH \
 	  unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare $(@:bench-%=%) $(ARGS)
 
-# Only this benchmark installs DBOS for Python. Its network namespace keeps the packages' telemetry on the machine.
-AGENTS_VENV := $(CURDIR)/.cache/venv-agents
-$(AGENTS_VENV)/installed: testenv/bench/agents-requirements.txt
+# Only these benchmarks install DBOS for Python. Their network namespace keeps the packages' telemetry on the machine.
+PEERS_VENV := $(CURDIR)/.cache/venv-peers
+$(PEERS_VENV)/installed: testenv/bench/requirements.txt
 	python3 -m venv --clear $(@D)
 	$(@D)/bin/pip install --quiet -r $<
+	$(@D)/bin/pip install --quiet --no-deps arq==0.28.0 # its bound on redis would hold Celery back
 	touch $@
 
-bench-agents: bin/bench-compare $(AGENTS_VENV)/installed ## Pydantic AI's agents beside DBOS; needs root and PostgreSQL (ARGS="--only=64")
+bench-applications: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json $(PEERS_VENV)/installed ## Python and Node with typed objects, beside four peers; needs root, Redis and PostgreSQL (ARGS="--only=Node")
 	go mod download
-	unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare agents --python=$(AGENTS_VENV)/bin/python $(ARGS)
+	unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare applications --python=$(PEERS_VENV)/bin/python $(ARGS)
+
+bench-agents: bin/bench-compare $(PEERS_VENV)/installed ## Pydantic AI's agents beside DBOS; needs root and PostgreSQL (ARGS="--only=64")
+	go mod download
+	unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare agents --python=$(PEERS_VENV)/bin/python $(ARGS)
 
 bench-output: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json ## the delay of streamed tokens beside an ordinary stream and DBOS; needs PostgreSQL (ARGS="--jobs=10")
 	bin/bench-compare output $(ARGS)
