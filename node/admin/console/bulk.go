@@ -65,6 +65,8 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 		Seqs     []json.Number         `json:"seqs"`
 		Children bool                  `json:"children"`
 		Removal  *jsapi.RemovalOptions `json:"removal"`
+		// After makes the request the second pass of a cancel by label. It is the To of the first pass's matchList.
+		After uint64 `json:"after,string"`
 	}
 	if err := readAction(r, &act); err != nil {
 		return nil, err
@@ -80,14 +82,23 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 		}
 		request.Seqs = append(request.Seqs, seq)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	timeout := readTimeout
+	if act.After != 0 && act.Removal != nil && act.Removal.Selection != nil {
+		s := act.Removal.Selection
+		request.SecondPass = &jsapi.JobListRequest{
+			Filter: s.Filter, Tenant: s.Tenant, Key: s.Key, Labels: s.Labels, AllTenants: s.Tenant == "", From: act.After + 1,
+		}
+		timeout += jsapi.MaxJobWait
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	reply, err := a.client(act.Account).ChangeJobs(ctx, act.Stream, request)
 	a.logAction(r, clip(act.Action)+"-all", act.target, err, zap.String("state", clip(string(act.State))),
 		zap.Uint64("changed", reply.Changed), zap.Stringers("seqs", act.Seqs), zap.Bool("children", request.Children),
-		zap.Any("removal", reply.Removal))
+		zap.Uint64("removal", cmp.Or(reply.Removal, new(jsapi.JobRemoval)).Number))
 	return outcome{
 		Changed: reply.Changed, Skipped: reply.Skipped, Why: reply.Why, UnfinishedChildren: reply.UnfinishedChildren,
 		Unmatched: formatSeqs(reply.Unmatched), Removal: newRemoval(reply.Removal), FailureJobs: reply.FailureJobs,
+		Stopping: formatSeqs(reply.Stopping),
 	}, err
 }

@@ -22,6 +22,8 @@ type outcome struct {
 	Skipped  uint64 `json:"skipped"`
 	// Changed counts the messages that were removed, and the jobs that were cancelled, finished, skipped or made due.
 	Changed uint64 `json:"changed"`
+	// Stopping has the cancelled jobs that still run.
+	Stopping []string `json:"stopping,omitempty"`
 	// FirstSeq and LastSeq are the first and the last job that a redrive stored, where known.
 	FirstSeq uint64 `json:"first_seq,string,omitempty"`
 	LastSeq  uint64 `json:"last_seq,string,omitempty"`

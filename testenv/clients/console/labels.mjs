@@ -29,7 +29,9 @@ export async function labels(t, { page, nc, js, addQueue, call, visit }) {
     await visit(`queue?${new URLSearchParams({ stream: "CRAWLS", label: site })}`);
     await press(page, "Cancel all");
     for (const text of [site, "in all tenants"]) await sees(page.getByRole("dialog"), text);
-    await confirm(page, "Cancel 2 jobs", "Cancelled 2 jobs.");
+    await sees(page.getByRole("dialog"), "Cancel 2 jobs");
+    await js.publish("crawls.fetch", "{}", options({ "Holdfast-Labels": JSON.stringify({ site: markup }) }));
+    await confirm(page, "Cancel 2 jobs", "Cancelled 2 jobs. Also cancelled 1 job that got the label meanwhile.");
     assert.deepEqual((await call("JOB.LIST.CRAWLS", { view: "counts" })).counts, { ready: 1 });
   });
 }

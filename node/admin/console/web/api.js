@@ -5,7 +5,7 @@
 const tokenKey = "holdfast.token";
 
 /** Milliseconds to wait for a response; longer than the node waits for a leader. */
-const timeouts = { GET: 15_000, POST: 40_000 };
+const timeouts = { GET: 15_000, POST: 45_000 };
 
 export const token = {
   get: () => sessionStorage.getItem(tokenKey),

@@ -84,15 +84,18 @@ function placeField(text) {
  * @param {() => Action} request
  * @param {() => string[]} counted in ascending order
  * @param {HTMLFieldSetElement} [choices] is disabled once a request may have had an effect
+ * @param {() => string | undefined} [searchedTo] makes a second pass cancel the jobs that have got the label since the search
  * @returns {Work<Changed>}
  */
-function changer(request, counted, choices) {
+function changer(request, counted, choices, searchedTo) {
   let [handled, changed, skipped, why, unanswered, left, spared] = [0, 0, 0, "", 0, 0, 0];
   const token = crypto.getRandomValues(new Uint32Array(4)).join("-");
   /** @type {Removal | undefined} */
   let removal;
   /** @type {string[]} */
   const unmatched = [];
+  /** @type {string[]} */
+  let stopping = [];
   return async (report, closed) => {
     const { action, removal: options } = request();
     const removes = action !== "run";
@@ -121,7 +124,15 @@ function changer(request, counted, choices) {
       spared += done.failure_jobs ?? 0;
       removal = done.removal;
       unmatched.push(...(done.unmatched ?? []));
+      stopping.push(...(done.stopping ?? []));
       why ||= done.why ?? "";
+    }
+    let later = 0;
+    if (searchedTo && !closed.aborted) {
+      report("Waiting for the running jobs to stop…", 1);
+      const secondPass = { ...request(), seqs: stopping.slice(0, chunk), after: searchedTo(), removal: { ...options, token } };
+      const done = await retrying(() => post("matches", secondPass), () => !closed.aborted);
+      [later, stopping, removal] = [done.changed, done.stopping ?? [], done.removal];
     }
     // A job that has left its state needs no run any more, but it has escaped a cancel.
     const others = handled - changed - skipped - spared - (removes ? unmatched.length : 0);
@@ -129,6 +140,8 @@ function changer(request, counted, choices) {
     const schedules = Math.min(removal?.schedules ?? 0, changed);
     const summary = [
       removes ? `${action === "purge" ? "Purged" : "Cancelled"} ${jobsAndSchedules(changed - schedules, schedules)}.` : `Made ${plural(changed, "job")} due.`,
+      later > 0 && `Also cancelled ${plural(later, "job")} that got the label meanwhile.`,
+      searchedTo && stopping.length > 0 && `Workers still run ${plural(stopping.length, "cancelled job")}.`,
       others > 0 && `${integer(others)} more had ${removes ? "ended" : "changed"} already${lost}.`,
       skipped > 0 && `Skipped ${integer(skipped)}: ${why}.`,
       spared > 0 && `Left ${plural(spared, "failure job")}, which only the option Everything removes.`,
@@ -209,7 +222,8 @@ export async function changeAll(action, queue, query) {
     ...queue, action, state: query.state, text: query.text, in: field.chosen(), children: options?.children(), removal: { ...scope.chosen(), selection },
   });
   const counted = () => merge(field.select(found?.groups ?? []), schedules);
-  const change = changer(request, counted, choices);
+  const hasSecondPass = cancels && Boolean(selection?.labels);
+  const change = changer(request, counted, choices, hasSecondPass ? () => found?.to : undefined);
 
   /**
    * Returns the jobs that a cancel has missed only because of their state. The count has missed a retry that was running, too.
@@ -232,7 +246,8 @@ export async function changeAll(action, queue, query) {
         : "They are due at once. Keys, pauses and limits still apply.",
       !cancels && query.state === "delayed" && " This also ends sleeps. It skips the jobs that wait only for a signal, a message or an answer with a deadline."),
       ...(options?.elements ?? []),
-      h("p", { class: "muted" }, "Later jobs are not affected. Closing this dialog stops the action."),
+      h("p", { class: "muted" }, hasSecondPass ? "Jobs that get the label meanwhile are cancelled too." : "Later jobs are not affected.",
+        " Closing this dialog stops the action."),
     ],
     verb,
     destructive: cancels,

@@ -113,12 +113,12 @@
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, ask?: string, action?: string, state?: string, name?: string,
  *   children?: boolean, text?: string, in?: string[], replace?: boolean, waits?: Record<string, Job["wait"]>,
- *   removal?: RemovalOptions, number?: string, limit?: string, limit_value?: string }} Action
+ *   removal?: RemovalOptions, after?: string, number?: string, limit?: string, limit_value?: string }} Action
  * @typedef {{ letter: string, job: string, ancestors?: string[] }} Choice
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
  *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
  *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[], undone?: Choice[],
- *   accepted?: boolean, rejected?: string, removal?: Removal, failure_jobs?: number }} Outcome
+ *   accepted?: boolean, rejected?: string, removal?: Removal, failure_jobs?: number, stopping?: string[] }} Outcome
  * @typedef {{ children: number, bound: number, failure_tasks: string[], parents: string[] }} CancelEffects
  * @typedef {{ task?: string, filter?: string, tenant?: string, key?: string, labels?: Record<string, string> }} Selection
  * @typedef {{ token?: string, more?: boolean, total?: number, selection?: Selection, permanent?: boolean, everything?: boolean,
