@@ -134,6 +134,9 @@ func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, j
 		}
 		job := &j.peeked
 		*job, _ = j.queue.rules.Read(m)
+		if job.Labels != "" && j.queue.control.IsBeingCancelled(m) {
+			return jobs.Delivery{}, nil, jobs.Withheld
+		}
 		job.Declared = j.queue.declaredLimits(m)
 		j.queue.limits.assignValue(m.Subject, job)
 		limits, ok := j.scheduler.VerifyPeeked(job)

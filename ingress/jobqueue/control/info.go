@@ -435,7 +435,10 @@ func (q *Queue) Deleted() {
 
 func (q *Queue) closeWaits(answer func(*api.Call)) {
 	for o := range q.secondPasses {
-		answer(o.call)
+		if o.sleeps {
+			o.sleeps = false
+			answer(o.call)
+		}
 	}
 	clear(q.secondPasses)
 	for _, waits := range q.waits {

@@ -152,7 +152,7 @@ type Queue struct {
 	rebuilds  int // counts the calls of Rebuilt
 
 	outputChanges outputChanges
-	secondPasses  map[*secondPassOp]struct{} // those that wait for their timers
+	secondPasses  map[*secondPassOp]struct{} // from their first step until their reply
 }
 
 // New returns the Queue of a stream.

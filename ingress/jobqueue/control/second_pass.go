@@ -6,24 +6,29 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 const (
 	// stopPoll is how often a second pass checks whether the workers have stopped.
 	stopPoll = 20 * time.Millisecond
-	// maxChase is how long it follows the jobs that are stored after it has begun, so that a producer cannot keep it going.
+	// maxChase is how long a round follows the jobs that are stored after its start, so that a producer cannot keep it going.
 	maxChase = 5 * time.Second
 )
 
-// secondPassOp is the JOB.BULK that ends a cancel by label. It waits for the workers of the cancelled jobs, and then cancels
-// what has arrived since the search. It ends with a step that leaves no selected job, so a fan-out cannot outrun it.
+// secondPassOp is the JOB.BULK that ends a cancel by label. It cancels what has arrived since the search, and continues with
+// that until the workers of all cancelled jobs have stopped. No selected job starts meanwhile, so a fan-out cannot outrun it.
 type secondPassOp struct {
 	*bulkOp
 	search selector
 
-	waitUntil  int64  // 0 before the first step
-	lastSeq    uint64 // of the queue when the wait ended; all jobs up to it are cancelled
-	chaseUntil int64  // 0 during the wait
+	// A round cancels all jobs up to lastSeq, and later ones until chaseUntil, which is 0 between two rounds.
+	lastSeq    uint64
+	chaseUntil int64
+	waitUntil  int64 // 0 before the end of the first round
+	waits      bool  // the result of Plan: a further round must follow
+	polls      bool  // the previous step has ended a round
+	sleeps     bool  // it waits for its timer
 }
 
 // submitSecondPass serves a request with the field "second_pass" that is otherwise valid.
@@ -51,28 +56,53 @@ func (o *secondPassOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
+	o.queue.secondPasses[o] = struct{}{}
 	if o.chaseUntil == 0 {
-		if o.awaitsWorkers(p.Now()) {
-			return 0
-		}
 		o.lastSeq, o.chaseUntil = s.State().LastSeq, p.Now()+int64(maxChase)
 	}
-	o.req.Removal.More = o.findJobs(s, p.Now())
-	if o.err != nil {
-		return o.queue.env.History.DependsOn()
+	step, dependsOn := &o.planned, o.queue.env.History.DependsOn()
+	hasStopped := func(seq uint64) bool { return o.queue.env.Index.LeaseEnd(seq) == 0 }
+	step.Stopping = slices.DeleteFunc(slices.Clone(step.Stopping), hasStopped)
+	more := o.findJobs(s, p.Now())
+	o.req.Removal.More = more
+	if o.err == nil && (more || len(step.left) > 0 || !o.polls) {
+		dependsOn = o.removeStep(p, s)
 	}
-	return o.removeStep(p, s)
+	o.waits = !more && len(step.left) == 0 && o.awaitsWorkers(p.Now())
+	return dependsOn
 }
 
 func (o *secondPassOp) awaitsWorkers(now int64) bool {
-	var lastEnd int64
-	for _, seq := range o.applied.left {
-		lastEnd = max(lastEnd, o.queue.env.Index.LeaseEnd(seq))
-	}
 	if o.waitUntil == 0 {
-		o.waitUntil = min(lastEnd, now+int64(jsapi.MaxJobWait))
+		for _, seq := range o.planned.Stopping {
+			o.waitUntil = min(max(o.waitUntil, o.queue.env.Index.LeaseEnd(seq)), now+int64(jsapi.MaxJobWait))
+		}
 	}
-	return lastEnd != 0 && now < o.waitUntil
+	return len(o.planned.Stopping) > 0 && now < o.waitUntil
+}
+
+// IsBeingCancelled reports whether a job must not start, because a cancel by label will remove it with its next step.
+func (q *Queue) IsBeingCancelled(m *record.Message) bool {
+	for o := range q.secondPasses {
+		if m.Seq >= o.search.req.From && o.selectedJob(m) != nil {
+			q.stream.Group.Post(o.wake)
+			return true
+		}
+	}
+	return false
+}
+
+// selectedJob describes a job that the search selects, and returns nil for any other.
+func (o *secondPassOp) selectedJob(m *record.Message) *jsapi.JobInfo {
+	if o.queue.env.Removals.Spares(m, new(jsapi.RemovalOptions)) { // the first pass may have started this failure job
+		return nil
+	}
+	job := new(jsapi.JobInfo)
+	o.queue.env.History.Describe(job, m)
+	if !o.search.selectsAttributes(job) {
+		return nil
+	}
+	return job
 }
 
 // findJobs adds the jobs for one step to those that are left, and reports whether the search must continue.
@@ -88,13 +118,8 @@ func (o *secondPassOp) findJobs(s *plan.Stream, now int64) (more bool) {
 			return
 		}
 		read += len(m.Header) + len(m.Payload)
-		if o.queue.env.Removals.Spares(m, new(jsapi.RemovalOptions)) { // the first pass may have started this failure job
-			return
-		}
-		var job jsapi.JobInfo
-		o.queue.env.History.Describe(&job, m)
-		if o.search.selectsAttributes(&job) {
-			step.left, o.err = append(step.left, seq), checkScope(o.search.req, &job)
+		if job := o.selectedJob(m); job != nil {
+			step.left, o.err = append(step.left, seq), checkScope(o.search.req, job)
 		}
 	})
 	for n := len(step.left); n < removeStepJobs && read < plan.StepBytes && o.err == nil; n++ {
@@ -110,22 +135,30 @@ func (o *secondPassOp) findJobs(s *plan.Stream, now int64) (more bool) {
 
 // Done implements plan.Op.
 func (o *secondPassOp) Done(p *plan.Planner) {
-	q := o.queue
+	q, continues := o.queue, !o.abandoned && o.err == nil
+	o.applied, o.polls = o.planned, o.waits
 	switch {
-	case o.abandoned || o.err != nil:
-		o.bulkOp.Done(p)
-	case o.chaseUntil == 0:
-		q.secondPasses[o] = struct{}{}
-		q.stream.Group.Later(stopPoll, func() {
-			if _, waits := q.secondPasses[o]; waits {
-				delete(q.secondPasses, o)
-				q.stream.SubmitReply(o)
-			}
-		})
-	case o.req.Removal.More || len(o.planned.left) > 0:
-		o.applied = o.planned
+	case continues && o.waits:
+		o.chaseUntil, o.sleeps = 0, true
+		q.stream.Group.Later(stopPoll, o.wake)
+	case continues && (o.req.Removal.More || len(o.planned.left) > 0):
 		q.stream.YieldReply(o)
 	default:
+		delete(q.secondPasses, o)
 		o.bulkOp.Done(p)
 	}
+}
+
+// wake begins the next round, unless one has begun.
+func (o *secondPassOp) wake() {
+	if o.sleeps {
+		o.sleeps = false
+		o.queue.stream.SubmitReply(o)
+	}
+}
+
+// Fail implements plan.Op.
+func (o *secondPassOp) Fail(unknown bool) {
+	delete(o.queue.secondPasses, o)
+	o.bulkOp.Fail(unknown)
 }

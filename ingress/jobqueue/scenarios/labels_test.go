@@ -269,23 +269,49 @@ func TestACancelByLabelCatchesARunningFanOut(t *testing.T) {
 		stopping, inbox := n.cancelByLabel(func() {
 			n.PublishJob("s.a", hdrParent, parent.Reply)
 			first = n.Fetch(1)[0]
+			n.Burst(grandchildren, func(int) (string, string) { return "s.a", header(hdrParent, first.Reply) })
 		})
 		if !slices.Equal(stopping, []uint64{1}) {
 			t.Fatalf("%v are stopping", stopping)
 		}
 		n.wantRejected("lease lost", hdrParent, parent.Reply)
-		n.Burst(grandchildren, func(int) (string, string) { return "s.a", header(hdrParent, first.Reply) })
 		n.PublishJob("s.a", hdrLabels, order17) // the last act of the parent's handler
 		other := n.PublishJob("s.a", hdrLabels, `{"order":"18"}`).Seq
 		pass(5 * time.Second)
 		n.WantNoReply(inbox, "the parent still runs")
 		n.confirm(parent, "", "")
 		pass(100 * time.Millisecond)
-		n.wantSecondPass(inbox, grandchildren+2, 2)
+		n.WantNoReply(inbox, "the child still runs")
+		n.PublishJob("s.a", hdrLabels, order17)
+		n.confirm(first, "", "")
+		pass(100 * time.Millisecond)
+		n.wantSecondPass(inbox, grandchildren+3)
 		n.WantStored(other)
-		if all := n.removals(); len(all) != 1 || all[0].Removed != grandchildren+3 {
+		if all := n.removals(); len(all) != 1 || all[0].Removed != grandchildren+4 {
 			t.Errorf("the removals are %+v", all)
 		}
+	})
+}
+
+// An idle worker would otherwise start each new job, whose handler would enqueue more.
+func TestNoJobOfALabelStartsDuringItsCancel(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.a", hdrLabels, order17)
+		running := n.Fetch(1)[0]
+		_, inbox := n.cancelByLabel(func() {})
+		pass(100 * time.Millisecond)
+		idle := n.Pull("W", `{"batch":1}`)
+		n.PublishJob("s.a", hdrLabels, order17)
+		n.PublishJob("s.a", hdrLabels, `{"order":"18"}`)
+		if started := n.Reply(idle); !strings.Contains(started.Header, `"18"`) {
+			t.Fatalf("the worker has got %+v", started)
+		}
+		n.confirm(running, "", "")
+		pass(100 * time.Millisecond)
+		n.wantSecondPass(inbox, 1)
+		n.PublishJob("s.a", hdrLabels, order17)
+		n.Fetch(1)
 	})
 }
 
