@@ -84,6 +84,9 @@ func (l *taskLimits) describeJob(info *jsapi.JobInfo, job *jobs.Job, s *jobs.Sch
 	limit := l.store.LimitOf(job.Value)
 	bound, until := s.ValueBound(job.Value, l.queue.now())
 	info.Limit = &jsapi.JobLimit{Name: limit.Name, Value: l.textOf(job), Bound: bound}
+	if info.Limit.Value == "" {
+		info.Limit.MissingLabel = limit.By
+	}
 	if until != 0 {
 		info.HeldUntil = jobs.Timestamp(until)
 	}

@@ -196,6 +196,6 @@ func ErrAllTenantsRequired() *Error {
 	return WithText(
 		CodeBadRequest,
 		"the labels select jobs of a tenant, and other tenants may use the same values: "+
-			"name the tenant, or ask for all tenants",
+			`name the tenant, or set "all_tenants" (allTenants, AllTenants)`,
 	)
 }

@@ -84,4 +84,6 @@ type JobLimit struct {
 	Bound LimitBound `json:"bound"`
 	// Setting is the number or the rate, with BoundMaxRunning and BoundRate.
 	Setting string `json:"setting,omitempty"`
+	// MissingLabel is the label that splits the limit, if the job lacks it.
+	MissingLabel string `json:"missing_label,omitempty"`
 }

@@ -269,6 +269,12 @@ func (q *queue) explainLimit(limit *jsapi.JobLimit) string {
 	subject, names := fmt.Sprintf("The limit %q", limit.Name), []string{q.name, limit.Name}
 	if limit.Value != "" {
 		subject, names = fmt.Sprintf("The value %q of the limit %q", limit.Value, limit.Name), append(names, limit.Value)
+	} else if limit.MissingLabel != "" {
+		subject = fmt.Sprintf(
+			"The job lacks the label %q, so it shares one allowance with all such jobs. For these jobs, the limit %q",
+			limit.MissingLabel,
+			limit.Name,
+		)
 	}
 	command := func(verb string, flags ...string) string {
 		return q.CommandLine(slices.Concat([]string{"holdfast", "limit", verb}, names, flags)...)

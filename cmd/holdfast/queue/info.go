@@ -51,6 +51,8 @@ type summary struct {
 	TenantMaxJobs int `json:"tenant_max_jobs,omitempty"`
 	// Removals are the newest purges and cancels that keep jobs. Only info has them.
 	Removals []jsapi.JobRemoval `json:"removals,omitempty"`
+	// TaskLimits are the limits of the queue's tasks. Only info has them.
+	TaskLimits []jsapi.LimitInfo `json:"task_limits,omitempty"`
 	// Warnings are those of the history and of all consumers, and in info also those of the queue.
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -228,7 +230,7 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		s.Quota, s.OutputBytes = notes.Quota, notes.OutputBytes
 		s.Warnings = append(s.Warnings, notes.Warnings...)
 		s.TenantMaxJobs = c.tenantMaxJobs(ctx, s)
-		s.Removals = c.keptRemovals(ctx, s.Name)
+		s.Removals, s.TaskLimits = c.keptRemovals(ctx, s.Name), c.taskLimits(ctx, s.Name)
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
 			if s.OutputBytes > 0 {
@@ -236,6 +238,7 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 			}
 			describeQuota(w, &notes)
 			describeRemovals(w, s.Removals)
+			c.describeTaskLimits(w, s)
 			if last := s.LastRejection; last != nil {
 				line(w, "Rejected publishes\t%d; the last %s", s.RejectedPublishes, describeRejection(last, queue.TimeStamp))
 			}

@@ -70,7 +70,8 @@ func (e *eraseCmd) Run(p *natsclient.Process) error {
 }
 
 func (r *ref) eraseAll(ctx context.Context, c *natsclient.Client, total *erased) error {
-	// This erases the jobs that are kept for an undo. It also records the erasure for the backups, even if the queue has nothing.
+	// This erases the jobs that are kept for an undo. It also records the erasure for the backups, even if the queue has
+	// nothing.
 	reply, err := c.Jobs.ChangeJobs(ctx, r.Queue, jsapi.JobBulkRequest{
 		Action: "cancel", Erase: true, Tenant: string(r.Tenant), State: jsapi.JobSchedule, Seqs: []uint64{0},
 	})

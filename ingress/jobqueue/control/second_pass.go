@@ -12,12 +12,14 @@ import (
 const (
 	// stopPoll is how often a second pass checks whether the workers have stopped.
 	stopPoll = 20 * time.Millisecond
-	// maxChase is how long a round follows the jobs that are stored after its start, so that a producer cannot keep it going.
+	// maxChase is how long a round follows the jobs that are stored after its start, so that a producer cannot keep it
+	// going.
 	maxChase = 5 * time.Second
 )
 
 // secondPassOp is the JOB.BULK that ends a cancel by label. It cancels what has arrived since the search, and continues with
-// that until the workers of all cancelled jobs have stopped. No selected job starts meanwhile, so a fan-out cannot outrun it.
+// that until the workers of all cancelled jobs have stopped. No selected job starts meanwhile, so a fan-out cannot outrun
+// it.
 type secondPassOp struct {
 	*bulkOp
 	search selector

@@ -86,7 +86,12 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 	if act.After != 0 && act.Removal != nil && act.Removal.Selection != nil {
 		s := act.Removal.Selection
 		request.SecondPass = &jsapi.JobListRequest{
-			Filter: s.Filter, Tenant: s.Tenant, Key: s.Key, Labels: s.Labels, AllTenants: s.Tenant == "", From: act.After + 1,
+			Filter:     s.Filter,
+			Tenant:     s.Tenant,
+			Key:        s.Key,
+			Labels:     s.Labels,
+			AllTenants: s.Tenant == "",
+			From:       act.After + 1,
 		}
 		timeout += jsapi.MaxJobWait
 	}
