@@ -1,4 +1,4 @@
-"""Measures an ordinary Python application for `make bench-applications`: python appbench.py holdfast|celery|arq|dbos ADDRESS.
+"""Measures a Python application for `make bench-applications`: python appbench.py holdfast|celery|arq|dbos ADDRESS.
 
 It reads one request from standard input, and replies with the milliseconds per operation. Every system has its default
 settings, except that Celery acks late. ../bench/benchmarks.md describes the operations.
@@ -132,8 +132,8 @@ class System:
     aenqueue: Any = None
     result: Any = None
     work: Any = None
-    # Starts a workflow of `count` steps, which first waits for a message before each step if its argument is true. It returns
-    # the functions that send a message and that wait for the end.
+    # Starts a workflow of `count` steps, which first waits for a message before each step if its argument is true.
+    # It returns the functions that send a message and that wait for the end.
     start_workflow: Any = None
 
 
