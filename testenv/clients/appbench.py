@@ -127,7 +127,7 @@ def load() -> Shape:  # type: ignore[valid-type]
 class System:
     """The operations of a system. Those that it lacks are None."""
 
-    module: str
+    imports: str
     enqueue: Any = None
     aenqueue: Any = None
     result: Any = None
@@ -164,7 +164,7 @@ def holdfast() -> System:
     if request["op"] in {"steps", "wake"}:
         stack.enter_context(queue.worker())
     return System(
-        "holdfast_mq",
+        "from holdfast_mq import Holdfast",
         enqueue=lambda: ship.enqueue(order),
         aenqueue=lambda: ship.aenqueue(order),
         result=lambda: ship.enqueue(order).result(),
@@ -193,7 +193,7 @@ def celery() -> System:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())  # it warns of the root user
         app.Worker(quiet=True, loglevel="ERROR").start()
 
-    return System("celery.app.base", enqueue=enqueue, result=lambda: enqueue().get(), work=work)
+    return System("from celery import Celery", enqueue=enqueue, result=lambda: enqueue().get(), work=work)
 
 
 def arq() -> System:
@@ -202,7 +202,7 @@ def arq() -> System:
 
     redis.Redis.from_url(f"redis://{address}").flushall()
     pool = ArqRedis(redis.asyncio.ConnectionPool.from_url(f"redis://{address}"))
-    return System("arq", aenqueue=lambda: pool.enqueue_job("ship", order))
+    return System("from arq import ArqRedis", aenqueue=lambda: pool.enqueue_job("ship", order))
 
 
 def dbos() -> System:
@@ -225,7 +225,7 @@ def dbos() -> System:
 
     DBOS.launch()
     stack.callback(DBOS.destroy)
-    return System("dbos", start_workflow=start_workflow)
+    return System("from dbos import DBOS", start_workflow=start_workflow)
 
 
 def time_calls(call: Callable[[], object], pause: float = 0) -> list[float]:
@@ -305,7 +305,7 @@ def measure(system: System) -> float:
         case "wake":
             return time_wakes(system)
         case "start":
-            command = [sys.executable, "-c", f"import {system.module}"]
+            command = [sys.executable, "-c", system.imports]
             return statistics.median(time_calls(lambda: subprocess.run(command, check=True)))
     raise ValueError(f"unknown operation {request['op']}")
 
