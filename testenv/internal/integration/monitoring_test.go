@@ -77,6 +77,9 @@ func fillQueues(t *testing.T, js jetstream.JetStream) {
 		}
 	}
 	mustPublish(t, js, &nats.Msg{Subject: "JOBS.waiting"})
+	limit := `{"limits":{"sites":{"tasks":["fetch"],"max_running":3}}}`
+	_, err = js.Conn().RequestWithContext(bounded(t), "$JS.API.JOB.CONFIGURE.JOBS", []byte(limit))
+	noError(t, err)
 }
 
 func TestMonitoring(t *testing.T) {
@@ -104,6 +107,8 @@ func TestMonitoring(t *testing.T) {
 			`holdfast_consumer_delayed{account="$G",consumer="W",stream="JOBS"}`:       1,
 			`holdfast_jobs{account="$G",consumer="W",state="delayed",stream="JOBS"}`:   1,
 			`holdfast_consumer_waiting_pulls{account="$G",consumer="W",stream="JOBS"}`: 0,
+
+			`holdfast_limit_running{account="$G",consumer="W",limit="sites",stream="JOBS"}`: 0,
 		} {
 			if sum, count := sumOf(scrapes, series); sum != want || count != 1 {
 				return series + " is not exported once with the value " + strconv.Itoa(int(want)) + ":\n" + scrapes
