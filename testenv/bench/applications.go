@@ -24,7 +24,7 @@ type applicationsConfig struct {
 	Rounds   int           `default:"5" help:"Rounds; every value is a median over them."`
 	Duration time.Duration `default:"1s" help:"Length of a measurement."`
 	Holdfast string        `type:"existingfile" placeholder:"FILE" help:"Measure this binary instead of a new build."`
-	Baseline string        `type:"existingdir" placeholder:"DIR" help:"Also measure this checkout, after make bin/holdfast packages."`
+	Baseline string        `type:"existingdir" placeholder:"DIR" help:"Also measure this checkout, which must be built."`
 }
 
 // An applicationsRun compares the Python and Node libraries with Celery, arq, BullMQ and DBOS, on nested, typed objects.

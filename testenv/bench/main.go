@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -35,44 +36,33 @@ func main() {
 		kong.Description("Compares Holdfast with JetStream on this machine."))
 	base := context.Background() //nolint:forbidigo // main has no caller
 	ctx, stop := signal.NotifyContext(base, os.Interrupt, syscall.SIGTERM)
-	var err error
-	switch parsed.Command() {
-	case "jobs":
-		err = measureJobs(ctx, &cli.Jobs, os.Stdout, os.Stderr)
-	case "applications":
-		err = measureApplications(ctx, &cli.Applications, os.Stdout, os.Stderr)
-	case "workflows":
-		err = measureWorkflows(ctx, &cli.Workflows, os.Stdout, os.Stderr)
-	case "agents":
-		err = measureAgents(ctx, &cli.Agents, os.Stdout, os.Stderr)
-	case "output":
-		err = measureOutput(ctx, &cli.Output, os.Stdout, os.Stderr)
-	case "http":
-		err = measureHTTP(ctx, &cli.HTTP, os.Stdout, os.Stderr)
-	case "failover":
-		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
-	case "routine":
-		err = checkRoutine(ctx, &cli.Routine, os.Stdout, os.Stderr)
-	case "noisy":
-		err = measureNoisy(ctx, &cli.Noisy, os.Stdout, os.Stderr)
-	case "scale":
-		err = measureScale(ctx, &cli.Scale, os.Stdout, os.Stderr)
-	case "steady":
-		err = measureSteady(ctx, &cli.Steady, os.Stdout, os.Stderr)
-	case "verify":
-		err = measureVerify(ctx, &cli.Verify, os.Stdout, os.Stderr)
-	case "growth":
-		err = measureGrowth(ctx, &cli.Growth, os.Stdout, os.Stderr)
-	case "scale-out":
-		err = measureScaleOut(ctx, &cli.ScaleOut, os.Stdout, os.Stderr)
-	case "cluster":
-		err = measureCluster(ctx, &cli.Cluster, os.Stdout, os.Stderr)
-	default:
-		err = compare(ctx, &cli.Compare, os.Stdout, os.Stderr)
+	commands := map[string]func(context.Context) error{
+		"jobs":         bind(measureJobs, &cli.Jobs),
+		"applications": bind(measureApplications, &cli.Applications),
+		"workflows":    bind(measureWorkflows, &cli.Workflows),
+		"agents":       bind(measureAgents, &cli.Agents),
+		"output":       bind(measureOutput, &cli.Output),
+		"http":         bind(measureHTTP, &cli.HTTP),
+		"failover":     bind(failover, &cli.Failover),
+		"routine":      bind(checkRoutine, &cli.Routine),
+		"noisy":        bind(measureNoisy, &cli.Noisy),
+		"scale":        bind(measureScale, &cli.Scale),
+		"steady":       bind(measureSteady, &cli.Steady),
+		"verify":       bind(measureVerify, &cli.Verify),
+		"growth":       bind(measureGrowth, &cli.Growth),
+		"scale-out":    bind(measureScaleOut, &cli.ScaleOut),
+		"cluster":      bind(measureCluster, &cli.Cluster),
+		"compare":      bind(compare, &cli.Compare),
 	}
+	err := commands[parsed.Command()](ctx)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1) //nolint:forbidigo // main
 	}
+}
+
+// bind gives a benchmark its settings and the standard streams.
+func bind[C any](run func(context.Context, *C, io.Writer, io.Writer) error, config *C) func(context.Context) error {
+	return func(ctx context.Context) error { return run(ctx, config, os.Stdout, os.Stderr) }
 }
