@@ -390,12 +390,17 @@ def repeated_member() -> None:
 
 
 def purged_results() -> None:
-    """A purge of the whole queue leaves no records."""
+    """A removal reads as cancelled to every process. A permanent purge of the whole queue leaves no records."""
+    elsewhere("divide.apply_async([1, 1], task_id='kept')")
+    holdfast("queue", "purge", "CELERY", "--force")
+    assert app.AsyncResult("kept").state == "REVOKED"
+    app.AsyncResult("kept").forget()
+    assert app.AsyncResult("kept").state == "PENDING"
     elsewhere("divide.apply_async([1, 1], task_id='seen')")
     assert app.AsyncResult("seen").state == "PENDING"
     sent, removed = divide.delay(1, 1), divide.apply_async([1, 1], queue="removed")
     ignored = note.delay("ignored")
-    holdfast("queue", "purge", "CELERY", "--force")
+    holdfast("queue", "purge", "CELERY", "--force", "--everything", "--permanent")
     holdfast("queue", "rm", "REMOVED", "--force", "--permanent")
     for task_id in ("seen", sent.id, removed.id):
         assert app.AsyncResult(task_id).state == "REVOKED", task_id
