@@ -159,7 +159,7 @@ export async function redriveLetter(queue, { seq, dead, headers }, note) {
   const mayBeUndone = headers.some(([header]) => /^holdfast-(dead-failure|parent)$/i.test(header));
   const job = mayBeUndone ? (await get("job", { ...target, seq: dead?.job ?? "" }).catch(() => null))?.job : undefined;
   const relatives = job?.parent ? await get("relatives", { ...target, parent: job.parent }).catch(() => undefined) : undefined;
-  if (document.querySelector("dialog")) return undefined; // a second click has opened it meanwhile
+  if (document.querySelector("dialog[open]")) return undefined; // a second click has opened it meanwhile
   const needsChoice = job?.dead_seq === seq && [job, ...(relatives?.ancestors ?? []).map((m) => m.job)].some(isUndone);
   return needsChoice ? redriveJob(queue, job, relatives?.ancestors, note) : redrive(target, [seq], note);
 }
