@@ -119,4 +119,4 @@ export function confirm({ title, body, verb, destructive, prepare, watched, run 
 }
 
 /** Withdraws the open question, when the user leaves the view that it is about. */
-export const closeDialog = () => document.querySelector("dialog[open]")?.close();
+export const closeDialog = () => document.querySelector("dialog")?.close();
