@@ -92,6 +92,12 @@ func (m *Member) Start(tasks *task.Group) {
 // cluster ID in gossip and, after the loss of the NODE file, the new incarnation once that is registered.
 func (m *Member) keepRegistered(ctx context.Context) {
 	tagged := false
+	announceCluster := func() {
+		if !tagged && m.peers.Gossip() != nil && m.host.ClusterID() != "" {
+			err := m.setTags(func(t *discovery.Tags) { t.ClusterID = m.host.ClusterID() })
+			tagged = err == nil
+		}
+	}
 	named := !m.host.Lost()
 	version := m.cfg.Version
 	var last time.Time
@@ -100,10 +106,7 @@ func (m *Member) keepRegistered(ctx context.Context) {
 			return true
 		}
 		last = time.Now()
-		if !tagged && m.peers.Gossip() != nil && m.host.ClusterID() != "" {
-			err := m.setTags(func(t *discovery.Tags) { t.ClusterID = m.host.ClusterID() })
-			tagged = err == nil
-		}
+		announceCluster()
 		ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 		defer cancel()
 		row := replication.NodeRow{
@@ -117,6 +120,7 @@ func (m *Member) keepRegistered(ctx context.Context) {
 			m.log.Debug("not registered yet", zap.Error(err))
 			return true
 		}
+		announceCluster() // a new cluster may have got its ID meanwhile, and until then gossip admits any node
 		if !m.registered.Load() {
 			m.view.TryRaiseLevel(ctx)
 		}
