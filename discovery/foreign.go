@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // ForeignSeed returns the error of the latest join if it reached another cluster at one of seeds (host:port), and
@@ -39,3 +41,13 @@ func (d *Discovery) ForeignSeed(ctx context.Context, seeds, members []string) er
 }
 
 func describeLoneNode(id string) string { return "node " + id + " has started a cluster of its own" }
+
+// countMembers returns how many of nodes belong to a cluster. Before its bootstrap, a node admits those of any cluster.
+func countMembers(nodes []*memberlist.Node, clusterID string) (count int) {
+	for _, n := range nodes {
+		if tags, err := decodeMeta(n.Name, n.Meta); err == nil && tags.ClusterID == clusterID {
+			count++
+		}
+	}
+	return count
+}

@@ -160,7 +160,7 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 		if err == nil && at.name != g.self.name {
 			err = checkSameCluster(at.name, tags.ClusterID, want)
 		}
-		if err != nil && len(nodes) == 1 && tags.Expect == 1 {
+		if err != nil && tags.Expect == 1 && countMembers(nodes, tags.ClusterID) == 1 {
 			err = fmt.Errorf("%w; %s", err, describeLoneNode(at.name))
 		}
 		if err != nil {

@@ -308,6 +308,22 @@ func TestGateForgetsAndIsBounded(t *testing.T) {
 	}
 }
 
+func TestANodeIsAloneInItsClusterWhateverElseItKnows(t *testing.T) {
+	t.Parallel()
+	node := func(name, cluster string) *memberlist.Node {
+		return &memberlist.Node{
+			Name: name, Addr: net.IPv4(127, 0, 0, 1), Port: 9,
+			Meta: encodeMeta(t, map[string]string{"id": name, "cid": cluster, "expect": "1"}),
+		}
+	}
+	for cluster, want := range map[string]bool{"red": true, "": true, "blue": false} {
+		err := testGate().NotifyMerge([]*memberlist.Node{node("b", "blue"), node("c", cluster)})
+		if !errors.Is(err, ErrOtherCluster) || strings.Contains(err.Error(), describeLoneNode("b")) != want {
+			t.Errorf("beside a node of the cluster %q: %v; want alone = %v", cluster, err, want)
+		}
+	}
+}
+
 func TestGateIgnoresTheDead(t *testing.T) {
 	t.Parallel()
 	g := testGate()

@@ -92,12 +92,6 @@ func (m *Member) Start(tasks *task.Group) {
 // cluster ID in gossip and, after the loss of the NODE file, the new incarnation once that is registered.
 func (m *Member) keepRegistered(ctx context.Context) {
 	tagged := false
-	announceCluster := func() {
-		if !tagged && m.peers.Gossip() != nil && m.host.ClusterID() != "" {
-			err := m.setTags(func(t *discovery.Tags) { t.ClusterID = m.host.ClusterID() })
-			tagged = err == nil
-		}
-	}
 	named := !m.host.Lost()
 	version := m.cfg.Version
 	var last time.Time
@@ -106,7 +100,11 @@ func (m *Member) keepRegistered(ctx context.Context) {
 			return true
 		}
 		last = time.Now()
-		announceCluster()
+		clusterID := m.host.ClusterID()
+		if !tagged && m.peers.Gossip() != nil && clusterID != "" {
+			err := m.setTags(func(t *discovery.Tags) { t.ClusterID = clusterID })
+			tagged = err == nil
+		}
 		ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 		defer cancel()
 		row := replication.NodeRow{
@@ -120,7 +118,9 @@ func (m *Member) keepRegistered(ctx context.Context) {
 			m.log.Debug("not registered yet", zap.Error(err))
 			return true
 		}
-		announceCluster() // a new cluster may have got its ID meanwhile, and until then gossip admits any node
+		if clusterID == "" { // a new cluster accepts the row before it has its ID, and until then gossip admits any node
+			return true
+		}
 		if !m.registered.Load() {
 			m.view.TryRaiseLevel(ctx)
 		}
