@@ -30,7 +30,7 @@ func HeaderGet(hdr []byte, key string) ([]byte, bool) {
 	if !ok {
 		return nil, false
 	}
-	value, _ := cutLine(hdr[start+len(key)+1:])
+	value, _ := CutLine(hdr[start+len(key)+1:])
 	value = trimSpaces(value)
 	return slices.Clip(value), true
 }
@@ -40,21 +40,19 @@ func headerIndex(hdr []byte, key string) (int, bool) {
 	if key == "" {
 		return 0, false
 	}
-	for from := 0; ; {
-		i := bytes.Index(hdr[from:], []byte(crlf))
-		if i < 0 {
-			return 0, false
-		}
-		from += i + len(crlf)
-		line := hdr[from:]
-		if len(line) > len(key) && line[len(key)] == ':' && string(line[:len(key)]) == key {
-			return from, true
+	for _, rest := CutLine(hdr); len(rest) > len(key); _, rest = CutLine(rest) {
+		if rest[len(key)] == ':' && string(rest[:len(key)]) == key {
+			return len(hdr) - len(rest), true
 		}
 	}
+	return 0, false
 }
 
-// cutLine splits s at its first CRLF.
-func cutLine(s []byte) (line, rest []byte) {
+// CutLine splits s at its first CRLF.
+func CutLine(s []byte) (line, rest []byte) {
+	if i := bytes.IndexByte(s, '\n'); i > 0 && s[i-1] == '\r' { // a search for one byte is several times faster
+		return s[:i-1], s[i+1:]
+	}
 	line, rest, _ = bytes.Cut(s, []byte(crlf))
 	return line, rest
 }
@@ -84,11 +82,11 @@ func HeaderRemovePrefix(hdr []byte, prefix string) []byte {
 // removeLines is HeaderRemove for the lines that match. It keeps the first line, and a last line without CRLF. It allocates
 // only at the first match, when it copies the lines before that match at once.
 func removeLines(hdr []byte, match func(line []byte) bool) []byte {
-	first, rest := cutLine(hdr)
+	first, rest := CutLine(hdr)
 	var out []byte // nil until the first match
 	kept := len(first) + len(crlf)
 	for len(rest) > 0 {
-		line, next := cutLine(rest)
+		line, next := CutLine(rest)
 		whole := rest[:len(rest)-len(next)]
 		hit := match(line) && len(whole) > len(line)
 		if hit && out == nil {
@@ -124,7 +122,7 @@ func HeaderSet(hdr []byte, key, value string) []byte {
 		out := make([]byte, 0, len(hdr)+len(HeaderVersion)+len(key)+len(value)+6)
 		return EndHeader(AppendHeader(BeginHeader(out, hdr), key, value))
 	}
-	_, rest := cutLine(hdr[start:])
+	_, rest := CutLine(hdr[start:])
 	out := make([]byte, 0, len(hdr)+len(value))
 	out = append(out, hdr[:start]...)
 	out = AppendHeader(out, key, value)
@@ -192,7 +190,7 @@ func StripStatus(hdr []byte) []byte {
 
 // HeaderStatus returns the status on a block's first line, such as "408 Request Timeout", or "" if there is none.
 func HeaderStatus(hdr []byte) string {
-	line, _ := cutLine(hdr)
+	line, _ := CutLine(hdr)
 	if len(line) <= versionLen || string(line[:versionLen]) != HeaderVersion[:versionLen] {
 		return ""
 	}

@@ -49,10 +49,10 @@ type PublishHeaders struct {
 // Parse resets h and reads a header block, which may be empty, in one pass. It does not allocate.
 func (h *PublishHeaders) Parse(hdr []byte) {
 	*h = PublishHeaders{}
-	line, rest := cutLine(hdr)
+	line, rest := CutLine(hdr)
 	h.Status = len(line) > versionLen && string(line[:versionLen]) == HeaderVersion[:versionLen]
 	for len(rest) > 0 {
-		line, rest = cutLine(rest)
+		line, rest = CutLine(rest)
 		if len(line) == 0 || line[0] != 'N' { // it cannot be a Nats- header
 			if isHoldfastHeader(line) {
 				h.parseHoldfast(line)

@@ -17,9 +17,9 @@ func FiredHeader(hdr []byte) []byte {
 // ReplaceHoldfastHeaders returns a new block with the Holdfast headers of from in place of those of hdr.
 func ReplaceHoldfastHeaders(hdr, from []byte) []byte {
 	out := BeginHeader(nil, removeLines(hdr, isHoldfastHeader))
-	for _, rest := cutLine(from); len(rest) > 0; {
+	for _, rest := CutLine(from); len(rest) > 0; {
 		var line []byte
-		line, rest = cutLine(rest)
+		line, rest = CutLine(rest)
 		if isHoldfastHeader(line) {
 			out = append(out, line...)
 			out = append(out, crlf...)

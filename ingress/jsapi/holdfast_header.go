@@ -44,9 +44,9 @@ func rankAck(value []byte) AckLevel {
 // stream.
 func UnknownHoldfastHeaders(hdr []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for _, rest := cutLine(hdr); len(rest) > 0; {
+		for _, rest := CutLine(hdr); len(rest) > 0; {
 			var line []byte
-			line, rest = cutLine(rest)
+			line, rest = CutLine(rest)
 			key, _, ok := bytes.Cut(line, []byte(":"))
 			if ok && isHoldfastHeader(key) && !bytes.EqualFold(key, []byte(HdrHoldfastAck)) && !yield(key) {
 				return
