@@ -21,8 +21,9 @@
 //
 // # Memory
 //
-// The Buffers of a group share a Pool. An open Buffer gets an equal share, of which dirty rows take at most half. A
-// closed Buffer holds no rows, and stays closed while the Pool has no room for it.
+// The Buffers of a group share a Pool. An open Buffer gets an equal share, of which dirty rows take at most half. The
+// rows that it keeps for reuse (spare.go) count too. A closed Buffer holds no rows, and stays closed while the Pool has no
+// room for it.
 //
 // The redo log's rows are described in docs/contributing/formats.md.
 package writeback
