@@ -113,6 +113,7 @@
 // the call that needs it:
 //
 //   - A new file is filled with zeros (zero.go) under a temporary name. Then: header, sync, rename, sync of the directory.
+//     While batches are large, its blocks are only reserved, if the file system can do that.
 //   - A spare keeps its old bytes, which the new use id invalidates: rename, header, data sync, sync of the directory.
 //     A crash may leave both names. The number in the header identifies the right one; the other is removed, never
 //     written.

@@ -26,6 +26,9 @@ type segment struct {
 	end   int64
 	chain uint32
 
+	// reserved is how many bytes at the end of the file have blocks that were never written. Only the writer uses it.
+	reserved int64
+
 	// offsets are the file positions of the live entries, which have the indexes [first, first+len(offsets)). There are no
 	// gaps, because an append after a suffix truncation continues at the truncated index. first is 0 if there are none.
 	first   uint64

@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"bytes"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,7 +26,8 @@ func TestZeroingPausesOnlyUnderALightLoad(t *testing.T) {
 				return nil
 			}))
 			began := time.Now()
-			must(t, p.createZeroedFile("new", segmentHeader{number: 1, useID: 1, size: pieces * zeroPiece}))
+			_, err := p.createFile("new", segmentHeader{number: 1, useID: 1, size: pieces * zeroPiece})
+			must(t, err)
 			if took := time.Since(began); took != want {
 				t.Errorf("with %d bytes appended per piece, zeroing took %v, want %v", appendedPerPiece, took, want)
 			}
@@ -33,6 +35,48 @@ func TestZeroingPausesOnlyUnderALightLoad(t *testing.T) {
 				t.Error("the segment is not filled with zeros")
 			}
 		})
+	}
+}
+
+// rotateUnderBatches appends batches of a size until the log has a new segment, and returns that segment.
+func rotateUnderBatches(t *testing.T, l *Log, size int) *segment {
+	t.Helper()
+	for first := l.view.state.activeSegment(); l.view.state.activeSegment() == first; {
+		must(t, l.Append([]Entry{entry(l.LastIndex()+1, 1, strings.Repeat("x", size))}))
+	}
+	return l.view.state.activeSegment()
+}
+
+func TestLargeBatchesLeaveANewSegmentUnwritten(t *testing.T) {
+	t.Parallel()
+	cfg := Config{FS: vfs.Default, Dir: t.TempDir(), SegmentSize: 16 << 20, SyncPrepare: true}
+	l := mustOpen(t, cfg)
+	if seg := rotateUnderBatches(t, l, largeBatch/2); seg.reserved != 0 {
+		t.Errorf("under small batches, %d bytes of a new segment are unwritten", seg.reserved)
+	}
+	seg := rotateUnderBatches(t, l, 2*largeBatch)
+	if runtime.GOOS == "linux" {
+		if ahead := seg.size - seg.reserved - seg.end; ahead >= pageSize || allocatedBytes(seg.file) < seg.size {
+			t.Errorf("%d bytes are written ahead, and %d of %d are allocated", ahead, allocatedBytes(seg.file), seg.size)
+		}
+	}
+
+	last := entry(l.LastIndex()+1, 1, strings.Repeat("y", pageSize))
+	must(t, l.Append([]Entry{last}))
+	if ahead := seg.size - seg.reserved - seg.end; ahead < zeroPiece {
+		t.Errorf("after a small batch, only %d bytes are written ahead", ahead)
+	}
+	must(t, l.Close())
+	if got := mustOpen(t, cfg).LastIndex(); got != last.Index {
+		t.Errorf("the log ends at %d after a restart, want %d", got, last.Index)
+	}
+}
+
+func TestASegmentIsZeroedWhereNothingIsReserved(t *testing.T) {
+	t.Parallel()
+	l := mustOpen(t, Config{FS: vfs.NewMem(), Dir: "log", SegmentSize: 16 << 20, SyncPrepare: true})
+	if seg := rotateUnderBatches(t, l, 2*largeBatch); seg.reserved != 0 {
+		t.Errorf("%d bytes of a new segment have no disk space", seg.reserved)
 	}
 }
 
