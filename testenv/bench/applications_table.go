@@ -5,7 +5,7 @@ const (
 	// earlier is Holdfast from the checkout in --baseline.
 	earlier kind = "earlier"
 
-	python, nodeJS = "Python", "Node"
+	python, nodeJS, workCommand = "Python", "Node", "`holdfast work`"
 
 	// The operations of ../clients/appbench.py and appbench.mjs, beside opEnqueue, opRun and opSteps.
 	opQuiet  op = "quiet"
@@ -13,6 +13,8 @@ const (
 	opResult op = "result"
 	opWake   op = "wake"
 	opStart  op = "start"
+	opPost   op = "post"
+	opSpawn  op = "spawn"
 )
 
 // An applicationRow has each system's milliseconds per operation.
@@ -24,6 +26,8 @@ type applicationRow struct {
 }
 
 func (r *applicationRow) name() string { return r.language + ": " + r.title }
+
+func (r *applicationRow) lead() spread { return r.millis[r.peer].ratioTo(r.millis[holdfast]) }
 
 func applicationRows() []applicationRow {
 	const small, large = 1000, 50_000
@@ -52,5 +56,8 @@ func applicationRows() []applicationRow {
 		{nodeJS, "run a backlog, 50 kB", bullMQ, step{Op: opRun, Payload: large, Jobs: 600}, nil},
 		{nodeJS, "enqueue to result", bullMQ, step{Op: opResult, Payload: small}, nil},
 		{nodeJS, "each of a workflow's 50 wake-ups", dbos, step{Op: opWake, Payload: small, Jobs: 50}, nil},
+		{workCommand, "post to a URL, one slot", bullMQ, step{Op: opPost, Payload: small, Jobs: 1000}, nil},
+		{workCommand, "post to a URL, ten slots", bullMQ, step{Op: opPost, Payload: small, Jobs: 2000, Parallel: 10}, nil},
+		{workCommand, "run a program, ten slots", bullMQ, step{Op: opSpawn, Payload: small, Jobs: 400, Parallel: 10}, nil},
 	}
 }

@@ -53,7 +53,12 @@ func compare(ctx context.Context, c *Config, out, log io.Writer) (err error) {
 		return err
 	}
 	h.command = command(c)
-	r := &runner{c: c, dir: dir, log: log}
+	saved, err := openSavedRuns(c.Resume)
+	if err != nil {
+		return err
+	}
+	h.holdfast = saved.addRevision(h.holdfast)
+	r := &runner{c: c, dir: dir, log: log, saved: *saved}
 	r.say("building\n")
 	bin, err := build(ctx, root, filepath.Join(root, "bin", "compared")) // kept, so that a short run skips the linker
 	if err != nil {

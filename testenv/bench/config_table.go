@@ -6,7 +6,7 @@ import "time"
 type Config struct {
 	Rounds   int           `default:"3" env:"ROUNDS" help:"Rounds; every value is a median over them."`
 	Scale    float64       `default:"1" env:"SCALE" help:"Factor on the size of every measurement: its length or its number of messages."`
-	Duration time.Duration `default:"4s" help:"Length of a timed measurement at scale 1; some works take half of it."`
+	Duration time.Duration `default:"6s" help:"Length of a timed measurement at scale 1; some works take half of it."`
 	Nodes    []int         `default:"3" help:"Sizes of the systems: 1, 3 or both."`
 	Work     []string      `placeholder:"NAME,…" help:"Only these works (default: all)."`
 	Systems  []kind        `enum:"holdfast,always,default" placeholder:"NAME,…" help:"Only these of ${enum} (default: all)."`
@@ -15,6 +15,7 @@ type Config struct {
 	JSON   string `name:"json" placeholder:"FILE" help:"Write every measurement there, one JSON object a line."`
 	Chart  string `placeholder:"FILE" help:"Write the chart of the three-node ratios there, as SVG."`
 	Update string `placeholder:"FILE" help:"Replace the report between the markers of this document, and the chart beside it."`
+	Resume string `placeholder:"FILE" help:"Save each finished round in this file, and do not measure the rounds that it has."`
 
 	Root         string   `default:"." type:"existingdir" help:"Directory of the module."`
 	Dir          string   `placeholder:"DIR" help:"Where servers keep their files, for the time of the run (default: bin of the module)."`

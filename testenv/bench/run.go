@@ -72,6 +72,7 @@ type runner struct {
 	launch, launchSecure func(ctx context.Context, k kind, nodes int, dir string) (*system, error)
 	load                 loader
 
+	saved    savedRuns
 	launched int
 	paces    map[place]pace
 	done     []measurement
@@ -86,13 +87,27 @@ type place struct {
 // run makes all rounds. An error means that it could not go on; done holds what there is.
 func (r *runner) run(ctx context.Context) error {
 	r.paces = make(map[place]pace)
-	for round := range r.c.Rounds {
-		for _, nodes := range r.c.Nodes {
-			for _, secure := range []bool{false, true} {
-				f := &fleet{r: r, round: round + 1, nodes: nodes, secure: secure, running: make(map[kind]*system)}
-				if err := errors.Join(f.measure(ctx), f.stop()); err != nil {
-					return err
-				}
+	for round := 1; round <= r.c.Rounds; round++ {
+		key := fmt.Sprintln(round, r.c.Scale, r.c.Duration, r.c.Nodes, r.c.Work, r.c.Systems, r.c.HoldfastArgs)
+		before := len(r.done)
+		measured, err := resume(&r.saved, key, func() ([]measurement, error) {
+			err := r.runRound(ctx, round)
+			return r.done[before:], err
+		})
+		if err != nil {
+			return err
+		}
+		r.done = append(r.done[:before], measured...)
+	}
+	return nil
+}
+
+func (r *runner) runRound(ctx context.Context, round int) error {
+	for _, nodes := range r.c.Nodes {
+		for _, secure := range []bool{false, true} {
+			f := &fleet{r: r, round: round, nodes: nodes, secure: secure, running: make(map[kind]*system)}
+			if err := errors.Join(f.measure(ctx), f.stop()); err != nil {
+				return err
 			}
 		}
 	}

@@ -83,6 +83,35 @@ func consume(msgs string, places ...string) []string {
 	return out
 }
 
+func TestAnInterruptedRunLosesOnlyItsLastRound(t *testing.T) {
+	t.Parallel()
+	file := t.TempDir() + "/saved"
+	run := func(failing int) (measured int, done []measurement, err error) {
+		l, r := newLab(t, &Config{Rounds: 3, Nodes: []int{1}, Work: []string{"sync-1"}, Systems: []kind{holdfast}})
+		saved, err := openSavedRuns(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.saved = *saved
+		l.fail = func(event string) error {
+			if strings.HasPrefix(event, "pub-sync") {
+				measured++
+			} else if measured == failing {
+				return context.Canceled
+			}
+			return nil
+		}
+		err = r.run(t.Context())
+		return measured, r.done, err
+	}
+	if _, _, err := run(2); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the interrupted run gave %v", err)
+	}
+	if measured, done, err := run(-1); err != nil || measured != 1 || len(done) != 3 {
+		t.Errorf("the second run measured %d rounds and has %d: %v; want 1 and 3", measured, len(done), err)
+	}
+}
+
 func TestRounds(t *testing.T) {
 	t.Parallel()
 	l, r := newLab(t, &Config{Rounds: 2, Nodes: []int{1, 3}, Work: []string{"sync-1", modeConsume}})
@@ -99,16 +128,16 @@ func TestRounds(t *testing.T) {
 	for _, step := range [][]string{
 		warm("holdfast-1", "always-1", "default-1"),
 		{"pub-sync always-1 r1", "pub-sync default-1 r1", "pub-sync holdfast-1 r1"},
-		consume("4000", "default-1 r1", "holdfast-1 r1", "always-1 r1"),
+		consume("8000", "default-1 r1", "holdfast-1 r1", "always-1 r1"),
 		warm("holdfast-3", "always-3", "default-3"),
 		{"pub-sync always-3 r3", "pub-sync default-3 r3", "pub-sync holdfast-3 r3"},
-		consume("4000", "default-3 r3", "holdfast-3 r3", "always-3 r3"),
+		consume("8000", "default-3 r3", "holdfast-3 r3", "always-3 r3"),
 		warm("holdfast-1", "always-1", "default-1"),
 		{"pub-sync default-1 r1", "pub-sync holdfast-1 r1", "pub-sync always-1 r1"},
-		consume("2500", "holdfast-1 r1", "always-1 r1", "default-1 r1"),
+		consume("5000", "holdfast-1 r1", "always-1 r1", "default-1 r1"),
 		warm("holdfast-3", "always-3", "default-3"),
 		{"pub-sync default-3 r3", "pub-sync holdfast-3 r3", "pub-sync always-3 r3"},
-		consume("2500", "holdfast-3 r3", "always-3 r3", "default-3 r3"),
+		consume("5000", "holdfast-3 r3", "always-3 r3", "default-3 r3"),
 	} {
 		want = append(want, step...)
 	}

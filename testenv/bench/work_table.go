@@ -36,7 +36,7 @@ func works() []work {
 		},
 		{
 			name: "consume", title: "consume with explicit acks, 128 B", mode: modeConsume,
-			flags: "--size 128 --window 2000", length: 0.5,
+			flags: "--size 128 --window 2000", length: 1,
 		},
 		{
 			name: "ids", title: "%s publishes with random Nats-Msg-Id, 256 B", mode: async,

@@ -15,7 +15,7 @@ func TestArgs(t *testing.T) {
 	want := map[string]string{
 		"async publish, window 2000, 128 B":                  "pub-async --size 128 --window 2000 --light --msgs 6000000 --max-duration 3s",
 		"64 sync publishers, 128 B":                          "pub-sync --size 128 --publishers 64 --msgs 3000000 --max-duration 1.5s",
-		"consume with explicit acks, 128 B":                  "consume --size 128 --window 2000 --msgs 15000",
+		"consume with explicit acks, 128 B":                  "consume --size 128 --window 2000 --msgs 30000",
 		"1,000,000 publishes with random Nats-Msg-Id, 256 B": "pub-async --size 256 --window 2000 --light --random-ids --msgs 1000000",
 	}
 	got := map[string]string{}

@@ -1,11 +1,16 @@
 // Measures an ordinary Node application for `make bench-applications`: node appbench.mjs holdfast|bullmq|dbos ADDRESS [once].
 // It reads one request from standard input, and replies with the milliseconds per operation. Every system has its default
 // settings. With "once", it only enqueues one job. ../bench/benchmarks.md describes the operations.
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { randomBytes, randomInt, randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
+import { openSync, rmSync } from "node:fs";
+import { createServer } from "node:http";
 import { createRequire } from "node:module";
+import { Socket } from "node:net";
+import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
+import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { z } from "zod";
@@ -17,6 +22,8 @@ import { z } from "zod";
  * @property {() => Promise<unknown>} enqueue
  * @property {() => Promise<unknown>} result Enqueues a job, and waits for its result.
  * @property {() => Promise<unknown>} work Starts a worker.
+ * @property {(target: string[]) => string[]} forwarder
+ *   The command line of a worker that passes each job to a URL, or to a program.
  * @property {() => Promise<{send: () => Promise<unknown>, finish: () => Promise<unknown>}>} startWorkflow
  *   The workflow waits for a message before each of its steps.
  * @property {() => Promise<unknown>} close
@@ -78,7 +85,7 @@ async function loadOrder() {
 
 /** @returns {Promise<Partial<System>>} */
 async function holdfast() {
-  const { Holdfast } = load(process.env.HOLDFAST_LIBRARY ?? "../../clients/js");
+  const { Holdfast } = load(process.env.LIBRARY ?? "../../clients/js");
   const client = new Holdfast({ servers: address });
   const queue = client.queue(isScript ? "SCRIPT" : `Q${process.pid}`);
   const ship = queue.task("ship", { schema: Order }, handle);
@@ -93,6 +100,10 @@ async function holdfast() {
     enqueue: () => ship.enqueue(order),
     result: async () => (await ship.enqueue(order)).result(),
     work,
+    forwarder: (target) => [
+      process.env.BINARY ?? "holdfast", "work", queue.name, `--server=${address}`, `--concurrency=${request.parallel}`,
+      ...(request.op === "post" ? ["--url", ...target] : ["--", ...target]),
+    ],
     async startWorkflow() {
       await work();
       const job = await workflow.enqueue(null);
@@ -121,6 +132,7 @@ async function bullmq() {
       await results?.waitUntilReady();
       await new Worker(queue.name, async (job) => handle(Order.parse(job.data)), { connection, concurrency: workerSlots }).waitUntilReady();
     },
+    forwarder: (target) => [process.execPath, `${import.meta.dirname}/appbench-forwarder.mjs`, address, `${request.parallel}`, ...target],
     close: () => connection.quit(),
   };
 }
@@ -165,6 +177,32 @@ async function timeCalls(call) {
   return { perCall: (performance.now() - began) / took.length, median: took.sort((a, b) => a - b)[took.length >> 1] };
 }
 
+/**
+ * Enqueues the request's jobs, starts a worker, and returns the milliseconds per job.
+ * @param {System} system
+ * @param {() => unknown} startWorker
+ */
+async function timeBacklog(system, startWorker) {
+  for (let i = 0; i < request.jobs; i++) await system.enqueue();
+  await Promise.all([once(events, "drained"), startWorker()]);
+  return (runs[request.jobs - 1] - runs[0]) / (request.jobs - 1);
+}
+
+/**
+ * Times a worker in another process, which passes each job to the target.
+ * @param {System} system
+ * @param {string[]} target
+ */
+function timeForwarder(system, ...target) {
+  const [program, ...args] = system.forwarder(target);
+  return timeBacklog(system, async () => {
+    const worker = spawn(program, args, { stdio: "ignore" });
+    events.once("drained", () => worker.kill("SIGKILL"));
+    await once(worker, "exit");
+    if (runs.length < request.jobs) throw new Error(`the worker exited after ${runs.length} jobs`);
+  });
+}
+
 /** @type {Record<string, (system: System) => Promise<number>>} */
 const operations = {
   enqueue: async (system) => (await timeCalls(system.enqueue)).perCall,
@@ -173,10 +211,20 @@ const operations = {
     await system.work();
     return (await timeCalls(system.result)).median;
   },
-  async run(system) {
-    for (let i = 0; i < request.jobs; i++) await system.enqueue();
-    await Promise.all([once(events, "drained"), system.work()]);
-    return (runs[request.jobs - 1] - runs[0]) / (request.jobs - 1);
+  run: (system) => timeBacklog(system, system.work),
+  async post(system) {
+    const server = createServer(async (body, reply) => reply.end(`${handle(Order.parse(await json(body)))}`));
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    process.env.HOLDFAST_WEBHOOK_SECRET = `whsec_${randomBytes(32).toString("base64")}`;
+    const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
+    return timeForwarder(system, `http://127.0.0.1:${port}/`);
+  },
+  // The program reports its run by writing one byte of its input to a named pipe.
+  async spawn(system) {
+    const pipe = `${tmpdir()}/appbench-${randomUUID()}`;
+    execFileSync("mkfifo", [pipe]);
+    new Socket({ fd: openSync(pipe, "r+") }).on("data", (/** @type {Buffer} */ bytes) => bytes.forEach(() => handle(order)));
+    return timeForwarder(system, "dd", `of=${pipe}`, "bs=1", "count=1", "status=none", "conv=nocreat").finally(() => rmSync(pipe));
   },
   async wake(system) {
     const { send, finish } = await system.startWorkflow();
