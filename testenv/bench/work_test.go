@@ -78,8 +78,8 @@ func TestConfig(t *testing.T) {
 	if diff := cmp.Diff([]string{"sync-1", "workq"}, names); diff != "" {
 		t.Errorf("works (-want +got):\n%s", diff)
 	}
-	if c.target() != 2*time.Second || c.Rounds != 3 || !cmp.Equal(c.Nodes, []int{3}) {
-		t.Errorf("target %v, rounds %d, nodes %v; want 2s, 3, [3]", c.target(), c.Rounds, c.Nodes)
+	if c.target() != 3*time.Second || c.Rounds != 3 || !cmp.Equal(c.Nodes, []int{3}) {
+		t.Errorf("target %v, rounds %d, nodes %v; want 3s, 3, [3]", c.target(), c.Rounds, c.Nodes)
 	}
 	const want = `make bench-compare ROUNDS=3 SCALE=0.5 ` +
 		`ARGS="--work=workq,sync-1 --holdfast-arg=--profile=fast --holdfast-arg=--groups=2"`
