@@ -52,6 +52,7 @@ func agentRows() []agentRow {
 		return agentRow{title, step{Op: o, Parallel: agents, Jobs: turns, Payload: toolResultBytes}, rates, series{}}
 	}
 	return []agentRow{
+		row("One agent of 50 turns", opRun, 1, 50),
 		row("One agent of 200 turns", opRun, 1, 200),
 		row("64 agents of 10 turns", opRun, 64, 10),
 		row("10 turns that each wait for an approval", opApprove, 1, 10),
