@@ -50,6 +50,14 @@ LEAVES: list[tuple[Any, list[Any]]] = [
     (pydantic.SecretStr, [pydantic.SecretStr("a")]),
 ]
 MISFITS = [None, "a", "\ud800", -1, True, 2**60 + 1, float("nan"), Decimal("NaN"), b"a", NOON, [1], {1: 2}, Level.HIGH]
+VALIDATORS: list[Callable[..., Any]] = [
+    lambda cls, value: value,
+    lambda cls, value: value.strip() if isinstance(value, str) else value,
+    lambda cls, value: Decimal(value) if type(value) is int else value,
+    lambda cls, value: value.append(None) or value if isinstance(value, list) else value,
+    lambda cls, value: value or int("rejected"),
+    lambda cls, value, info: None if info.data else value,
+]
 
 
 class Generator(random.Random):
@@ -76,7 +84,9 @@ class Generator(random.Random):
         if is_model := self.random() < 0.75:
             declared: Any = {name: (inner, self.default(name, make)) for name, (inner, make) in fields.items()}
             config: Any = self.choice([None] * 8 + [{"str_strip_whitespace": True}, {"extra": "allow"}])
-            kind = pydantic.create_model("Model", __config__=config, **declared)
+            validator = pydantic.field_validator(self.choice([*fields, "*"]), mode=self.choice(["before", "after"]))
+            validators: Any = {"check": validator(self.choice(VALIDATORS))} if self.random() < 0.2 else {}
+            kind = pydantic.create_model("Model", __config__=config, __validators__=validators, **declared)
         else:
             kind = dataclasses.make_dataclass("Record", [(name, inner) for name, (inner, _) in fields.items()])
         subclass = type("Subclass", (kind,), {})
@@ -86,7 +96,7 @@ class Generator(random.Random):
             values = {name: self.choice(MISFITS) if self.random() < 0.02 else fields[name][1]() for name in given}
             chosen = subclass if self.random() < 0.02 else kind
             value = chosen.model_construct(**values) if is_model else chosen(**values)
-            for name in fields.keys() - given:
+            for name in sorted(fields.keys() - given):
                 if isinstance(default := getattr(value, name), list) and self.random() < 0.1:
                     default.extend(fields[name][1]() or ())
             return value
@@ -136,22 +146,33 @@ def outcome(route: str, kind: Any, value: Any) -> tuple[Any, list[Any]]:
         return repr(error), warnings
 
 
+def plain_outcome(route: str, kind: Any, value: Any) -> tuple[Any, list[Any]]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(_exact, "encode", lambda *_: None)
+        patch.setattr(_codec._shapes._Validated, "read", _codec.Shape.read)
+        patch.setattr(_codec._shapes.Arguments, "read", _codec.Shape.read)
+        return outcome(route, kind, value)
+
+
 @pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")
 @pytest.mark.parametrize("seed", range(4))
-def test_both_paths_agree(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_both_paths_agree(seed: int) -> None:
     generator, fast = Generator(seed), 0
     for _ in range(40):
         kind, make = generator.record(generator.randint(1, 3))
         for route in ("argument", "step", "signal") * 2:
             value = make()
             fast += bool(_exact.encode(shape_of(kind), value))
-            got = outcome(route, kind, value)
-            with monkeypatch.context() as patch:
-                patch.setattr(_exact, "encode", lambda *_: None)
-                patch.setattr(_codec._shapes._Validated, "read", _codec.Shape.read)
-                patch.setattr(_codec._shapes.Arguments, "read", _codec.Shape.read)
-                assert got == outcome(route, kind, value), (route, value)
+            assert outcome(route, kind, value) == plain_outcome(route, kind, value), (route, value)
     assert 60 < fast < 220
+
+
+@pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")
+@pytest.mark.parametrize("route", ["argument", "step", "signal"])
+def test_both_paths_agree_on_an_invalid_default_inside_a_default(route: str) -> None:
+    inner = pydantic.create_model("Inner", ratio=(float, True))
+    outer = pydantic.create_model("Outer", inner=(inner, inner()))
+    assert outcome(route, outer, outer()) == plain_outcome(route, outer, outer())
 
 
 class Unit(enum.Enum):
@@ -165,6 +186,11 @@ class Line(BaseModel):
     note: str | None = None
     tags: list[str] = Field(default_factory=list)
 
+    @pydantic.field_validator("note")
+    @classmethod
+    def trim(cls, note: str | None) -> str | None:
+        return note and note.strip()
+
 
 class Order(BaseModel):
     kind: Literal["order"] = "order"
@@ -172,7 +198,7 @@ class Order(BaseModel):
     metadata: dict[str, Any] = {}
 
 
-def test_an_ordinary_model_is_encoded_once_and_never_decoded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_ordinary_model_is_encoded_once_and_never_decoded_as_a_whole(monkeypatch: pytest.MonkeyPatch) -> None:
     order = Order(lines=[Line(price=Decimal(1)), Line(price=Decimal(2), note="a"), Line(price=Decimal(3), note=None)])
     signature = Signature(annotated(lambda order: None, {"order": Order}))
     with monkeypatch.context() as patch:

@@ -1,7 +1,8 @@
 """Encodes a value that JSON does not change at all, which is the usual case, without a search for its changes.
 
 It looks at columns, such as the prices of all lines of an order, so that the loops over the items run in C. If the types
-in each column prove that decoding restores it, nothing is decoded. Otherwise a decoded copy must have the same columns.
+in each column prove that decoding restores it, only the columns that have validators are decoded. Otherwise a decoded copy
+of the whole value must have the same columns.
 """
 
 import dataclasses
@@ -12,8 +13,8 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from itertools import chain, compress, repeat
 from operator import attrgetter, contains, itemgetter, not_
-from types import GenericAlias
-from typing import Any, NamedTuple
+from types import GenericAlias, MethodType
+from typing import Annotated, Any, NamedTuple
 from uuid import UUID
 
 from . import _json, _marks, _shapes, _unset
@@ -28,6 +29,7 @@ _NEUTRAL_CONFIG = {"title", "frozen", "extra", "from_attributes", "validate_assi
 _MODEL_HOOKS = {"__init__", "model_post_init", "__get_pydantic_core_schema__"}
 _FIELD_RULES = ("validation_alias", "serialization_alias", "exclude", "exclude_if", "validate_default")
 _OMITTER = _unset.Omitter(keeps_literals=False)
+_HIDER = _unset.Omitter(keeps_literals=False, only_hidden=True)
 _TEXT = shape_of(str)
 _default_members: dict[tuple[type, str], bytes] = {}
 
@@ -99,7 +101,7 @@ class _Survey:
             column = values if is_uniform else [value for value in values if type(value) is kind]
             inner = _certain_types(shape).get(kind)
             self.is_certain &= inner is not None and depth < _MAX_DEPTH
-            if kind in _LEAVES or issubclass(kind, enum.Enum) or kind.__module__ == "pydantic.networks":
+            if _is_leaf(kind):
                 self.columns.append(column)
                 self.is_certain = self.is_certain and _are_in_range(kind, column, inner)
             else:
@@ -122,13 +124,13 @@ class _Survey:
 
     def _visit_models(self, kind: Any, models: list[Any], depth: int) -> None:
         members, set_names = [*map(vars, models)], [*map(attrgetter("__pydantic_fields_set__"), models)]
-        for name, shape, has_default, constraints in _model_columns(kind):
+        for name, shape, has_default, adapter, has_validator in _model_columns(kind):
             values = [*map(itemgetter(name), members)]
             if has_default and not all(are_set := [*map(contains, set_names, repeat(name))]):
                 values = self._take_defaults(models[are_set.index(False)], name, _Defaulted(values, are_set))
             self._visit(values, shape, depth)
-            if constraints and self.is_certain:
-                self.is_certain = constraints.validate_python(values) == values
+            if adapter and self.is_certain:
+                self.is_certain = _are_kept(adapter, values) if has_validator else adapter.validate_python(values) == values
         if kind.model_config.get("extra") == "allow":
             self._visit([model.model_extra for model in models], ANY, depth)
 
@@ -153,10 +155,21 @@ def _default_member(model: Any, name: str) -> bytes | None:
         if len(_default_members) > 4096:  # a program may create classes for ever
             _default_members.clear()
         member = model.__pydantic_serializer__.to_json(model, by_alias=True, include={name}, warnings=False)[1:-1]
-        if not member or _unset.is_hidden(model, name) or model.__pydantic_root_model__:
-            raise ValueError("a default is not stored")
+        if not member or name in _HIDER.find(model) or model.__pydantic_root_model__:
+            raise ValueError("a default, or a part of it, is not stored")
         _default_members[key] = member
     return _default_members[key]
+
+
+def _is_leaf(kind: type) -> bool:
+    return kind in _LEAVES or issubclass(kind, enum.Enum) or kind.__module__ == "pydantic.networks"
+
+
+def _are_kept(adapter: Any, column: list[Any]) -> bool:
+    """Report whether a column comes back from JSON unchanged. Equality proves that only for leaves."""
+    kinds = [*map(type, column)]
+    got = all(map(_is_leaf, set(kinds))) and adapter.validate_json(adapter.dump_json(column, warnings=False))
+    return got == column and [*map(type, got)] == kinds
 
 
 def _are_in_range(kind: type, column: list[Any], inner: Any) -> bool:
@@ -215,32 +228,42 @@ def _is_plain_dataclass(kind: Any) -> bool:
 
 
 def _is_plain_model(kind: Any) -> bool:
-    """Report whether a model only stores its fields, without a validator, an alias or a serializer."""
+    """Report whether a model only stores its fields, without an alias, a serializer or a rule for several fields."""
     own_classes = set(kind.__mro__) - set(sys.modules["pydantic"].BaseModel.__mro__)
     decorators = kind.__pydantic_decorators__
+    groups = {group.name for group in dataclasses.fields(decorators)} - {"field_validators"}
     return (
         kind.__pydantic_complete__
         and kind.model_config.keys() <= _NEUTRAL_CONFIG
         and all(_MODEL_HOOKS.isdisjoint(vars(parent)) for parent in own_classes)
-        and not any(getattr(decorators, group.name) for group in dataclasses.fields(decorators))
+        and not any(getattr(decorators, group) for group in groups)
         and not any(getattr(field, rule, None) for field in kind.model_fields.values() for rule in _FIELD_RULES)
-        and all(_is_constraint(note) for field in kind.model_fields.values() for note in field.metadata)
+        and all(_needs_only_value(rule) for name in kind.model_fields for rule in _rules(kind, name))
     )
 
 
-def _is_constraint(note: object) -> bool:
-    return type(note).__module__ in ("annotated_types", "pydantic._internal._fields")
+def _rules(kind: Any, name: str) -> list[Any]:
+    """Return the constraints and the validators of a model's field, as the arguments of `Annotated`."""
+    own = [v for v in kind.__pydantic_decorators__.field_validators.values() if {name, "*"} & {*v.info.fields}]
+    validators = [getattr(sys.modules["pydantic"], f"{v.info.mode.title()}Validator")(v.func) for v in own]
+    return [*kind.model_fields[name].metadata, *validators]
+
+
+def _needs_only_value(rule: Any) -> bool:
+    if type(rule).__name__ in ("BeforeValidator", "AfterValidator") and hasattr(rule.func, "__code__"):
+        return bool(rule.func.__code__.co_argcount == 1 + isinstance(rule.func, MethodType))
+    return type(rule).__module__ in ("annotated_types", "pydantic._internal._fields")
 
 
 @_json.cached
-def _model_columns(kind: Any) -> list[tuple[str, Shape, bool, Any]]:
-    """Return each field's name and shape, whether it has a default, and an adapter that checks a column's constraints."""
+def _model_columns(kind: Any) -> list[tuple[str, Shape, bool, Any, bool]]:
+    """Return each field's name and shape, whether it has a default, an adapter for its rules, and whether they run code."""
     pydantic, columns = sys.modules["pydantic"], []
     if kind.model_dump is not pydantic.BaseModel.model_dump:
         raise ValueError("the class has its own JSON")
     for name, field in kind.model_fields.items():
-        adapter = (
-            field.metadata and _is_plain_model(kind) and pydantic.TypeAdapter(GenericAlias(list, field.rebuild_annotation()))
-        )
-        columns.append((name, shape_of(field.annotation), not field.is_required(), adapter))
+        rules = _rules(kind, name) if _is_plain_model(kind) else []
+        adapter = rules and pydantic.TypeAdapter(GenericAlias(list, Annotated[field.annotation, *rules]))
+        has_validator = any(hasattr(rule, "func") for rule in rules)
+        columns.append((name, shape_of(field.annotation), not field.is_required(), adapter, has_validator))
     return columns

@@ -22,17 +22,17 @@ class Omitter:
         self.has_omitted = False
 
     def __call__(self, value: Any) -> Any:
-        if not (is_model(value) and (exclude := self._find(value))):
+        if not (is_model(value) and (exclude := self.find(value))):
             return _json.simplify(value)
         self.has_omitted = True
         return value.model_dump(mode="json", by_alias=True, exclude=exclude)
 
-    def _find(self, value: Any) -> dict[Any, Any]:
+    def find(self, value: Any) -> dict[Any, Any]:
         """Return the fields to omit at any depth, as Pydantic's argument `exclude`."""
         if getattr(value, "__pydantic_root_model__", False):
-            return self._find(value.root)
+            return self.find(value.root)
         found = {
-            name: inner for name, part in parts(value) if type(part) not in _json.SCALARS and (inner := self._find(part))
+            name: inner for name, part in parts(value) if type(part) not in _json.SCALARS and (inner := self.find(part))
         }
         if is_model(value):
             unset = _json.model_fields(type(value)).keys() - value.model_fields_set
