@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import functools
 import inspect
+import json
 import types
 import typing
 from annotationlib import Format
@@ -214,6 +215,8 @@ def encode_signal(value: object, guard: Guard | None = None, what: str = "a sign
     """Return a value as JSON for a reader whose annotation is not known."""
     if is_record(value) and (exact := _exact.encode(shape_of(type(value)), value)):
         return exact
+    with contextlib.suppress(ValueError):  # plain JSON has no record to compare
+        return encode(value, json.JSONEncoder().default)
     data, extended = _dump_marked(ANY, value)
     changes = list(_compare_records(value))
     if changes and not extended:
