@@ -3,6 +3,7 @@ package holdfast
 import (
 	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"reflect"
 	"runtime"
@@ -80,10 +81,6 @@ func decode[T any](data []byte) (T, error) {
 	if len(data) == 0 {
 		return value, nil
 	}
-	if raw, ok := any(&value).(*json.RawMessage); ok && json.Valid(data) { // Unmarshal would read it twice
-		*raw = bytes.Clone(bytes.Trim(data, jsonSpace))
-		return value, nil
-	}
 	if factsOf(reflect.TypeFor[T]()).holdsInterface && hasLongNumber(data) {
 		decoder := json.NewDecoder(bytes.NewReader(data))
 		decoder.UseNumber()
@@ -97,8 +94,13 @@ func decode[T any](data []byte) (T, error) {
 		err = json.Unmarshal(data, &invalid) // for its error
 		return invalid, err
 	}
-	err := json.Unmarshal(data, &value)
-	return value, err
+	// json.Unmarshal validates the data in a pass of its own. These options skip that pass, and differ only in their errors.
+	if jsonv2.Unmarshal(data, &value, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false)) == nil {
+		return value, nil
+	}
+	var again T
+	err := json.Unmarshal(data, &again)
+	return again, err
 }
 
 const jsonSpace = " \t\r\n"

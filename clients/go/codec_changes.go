@@ -91,9 +91,8 @@ func encodeAndInspect(value any) ([]byte, *jsonChange, error) {
 	if err != nil || value == nil {
 		return data, nil, err
 	}
-	// Each change leaves one of these traces, so most values need no inspection. An invalid byte becomes U+FFFD, which
-	// encoding/json writes as it is, or escapes if it was built with GOEXPERIMENT=nojsonv2.
-	if bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("\ufffd")) ||
+	// Each change leaves one of these traces, so most values need no inspection. An invalid byte becomes U+FFFD.
+	if bytes.Contains(data, []byte("\ufffd")) ||
 		(factsOf(reflect.TypeOf(value)).mayLoseContent && bytes.Contains(data, []byte("{}"))) {
 		return data, findChange(reflect.ValueOf(value), 0), nil
 	}

@@ -116,6 +116,15 @@ func TestShortcutsDecodeAsEncodingJSONDoes(t *testing.T) {
 		wantSameDecoding[any](t, text)
 		wantSameDecoding[[]any](t, text)
 	}
+	type order struct {
+		Count, COUNT int
+		Tags         []string `json:",string"`
+	}
+	for _, text := range []string{
+		`{"Count":1}`, `{"count":1}`, `{"Count":"x","COUNT":2}`, `{"Count":1,"Count":2}`, `{"Count":1,`, `{"Tags":["\ud800"]}`,
+	} {
+		wantSameDecoding[order](t, text)
+	}
 	data := []byte("[1]")
 	raw := must(decode[json.RawMessage](data))
 	data[1] = '2'
