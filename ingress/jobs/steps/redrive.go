@@ -17,8 +17,12 @@ func (s *Store) Export(seq uint64) []byte {
 		return nil
 	}
 	h.awaited, h.until = "", 0
-	saved := codec.AppendField(codec.AppendField(nil, h.encode()), s.readSignals(seq).encodeAll())
-	return append(saved, s.blobOf(rowkind.StepCheckpoint, seq).Get()...)
+	var list []byte
+	if h.signalCount > 0 {
+		list = s.readSignals(seq).encodeAll()
+	}
+	saved := codec.AppendField(codec.AppendField(nil, h.encode()), list)
+	return append(saved, s.Checkpoint(seq)...)
 }
 
 // Origin is the dead job that a redrive has turned into a new one.
@@ -46,8 +50,11 @@ func (s *Store) Import(seq uint64, from Origin) {
 	list := r.Field()
 	if from.Restart {
 		h.checkpointSize, h.signalCount = 0, 0
-	} else if len(from.Saved) > 0 {
+	}
+	if h.signalCount > 0 {
 		s.importSignals(seq, list)
+	}
+	if h.checkpointSize > 0 {
 		s.blobOf(rowkind.StepCheckpoint, seq).Put(r.Rest)
 	}
 	h.earlierSeqs = append(h.earlierSeqs, from.Seq)
