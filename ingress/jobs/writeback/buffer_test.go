@@ -98,6 +98,20 @@ func drain(b *Buffer) {
 	}
 }
 
+// countBytes returns the size of all rows that a Buffer holds, including the spare ones.
+func countBytes(b *Buffer) (size int) {
+	if b.open == nil {
+		return 0
+	}
+	for _, s := range slices.Concat(b.open.chunks...)[1:] {
+		size += s.row.size()
+	}
+	for _, r := range slices.Concat(slices.Concat(b.open.spare.dropped[:], b.open.spare.free[:])...) {
+		size += r.size()
+	}
+	return size
+}
+
 func TestBufferMatchesAMapAcrossReloads(t *testing.T) {
 	t.Parallel()
 	const keys = 600
@@ -146,6 +160,9 @@ func TestBufferMatchesAMapAcrossReloads(t *testing.T) {
 				now += rng.Int64N(int64([]time.Duration{time.Millisecond, 3 * time.Second}[rng.IntN(20)/19]))
 				if b.Flush(now); b.Dirty() {
 					t.Fatalf("seed %d, step %d: dirty after a Flush", seed, step)
+				}
+				if counted := countBytes(b); counted != pool.bytes {
+					t.Fatalf("seed %d, step %d: the rows take %d bytes, and the pool counts %d", seed, step, counted, pool.bytes)
 				}
 				if got, err := Peek(store, key); err != nil || string(got) != model[string(key)] {
 					t.Fatalf("seed %d, step %d: Peek of %s is %q, %v; want %q", seed, step, key, got, err, model[string(key)])
@@ -215,6 +232,26 @@ func TestBuffersShareTheirPool(t *testing.T) {
 	}
 	if pool.open != limit/least {
 		t.Errorf("%d Buffers are open", pool.open)
+	}
+}
+
+func TestADroppedRowIsReusedOnlyAfterAFlush(t *testing.T) {
+	t.Parallel()
+	b := opened(newMemStore(0), NewPool(Config{Bytes: 1 << 20}))
+	for n := range 100 {
+		b.Put(testKey(n), nil)
+	}
+	dropped, _, _ := b.Seek(testKey(7), testKey(8))
+	b.DeleteRange(testKey(7), testKey(8))
+	b.Put(testKey(100), nil)
+	if !bytes.Equal(dropped, testKey(7)) {
+		t.Errorf("before the Flush, the key of the dropped row has become %s", dropped)
+	}
+	b.Flush(start)
+	before := b.pool.bytes
+	b.Put(testKey(101), nil)
+	if b.pool.bytes != before {
+		t.Errorf("a new row has taken %d bytes, although there was a spare one", b.pool.bytes-before)
 	}
 }
 
