@@ -42,6 +42,8 @@ func TestJobsAreListedAndChangedByLabel(t *testing.T) {
 	j.want(shell.ExitOK, "redrive Q --label order=17 --tenant acme", "Moved 1 dead letter")
 	j.job(shell.ExitOK, "rerun Q 1")
 	j.wantSeqs("--label order=17", 4, 7, 8, 9)
+	j.job(shell.ExitOK, "ls Q --label order=17 --count-by state --scan 1", "4 ready", "4 jobs in all")
+	j.job(shell.ExitOK, "ls Q --label order=17 --tenant acme --count-by state --scan 1", "3 ready", "3 jobs in all")
 
 	j.job(shell.ExitFailed, "cancel Q --label order=17 -f", needsTenant)
 	j.job(shell.ExitOK, "cancel Q --label order=17 --tenant acme -f", "Cancelled 3 jobs")

@@ -13,8 +13,11 @@ func (c Client) NextJobs(ctx context.Context, queue, tenant string, limit int) (
 }
 
 // CountJobs returns the number of stored jobs in each state that has any. ok is false if only a scan can count them.
-func (c Client) CountJobs(ctx context.Context, queue string) (counts map[jsapi.JobState]uint64, ok bool, err error) {
-	page, err := c.ListJobs(ctx, queue, jsapi.JobListRequest{View: jsapi.JobViewCounts})
+// labels and tenant may be empty, and a tenant needs labels.
+func (c Client) CountJobs(
+	ctx context.Context, queue string, labels jsapi.Labels, tenant string,
+) (counts map[jsapi.JobState]uint64, ok bool, err error) {
+	page, err := c.ListJobs(ctx, queue, ForReading(jsapi.JobListRequest{View: jsapi.JobViewCounts, Labels: labels, Tenant: tenant}))
 	return page.Counts, err == nil && !page.Partial, err
 }
 

@@ -65,10 +65,14 @@ func versionOf(job *jsapi.JobInfo) string {
 
 // countFromIndex returns the groups of --count-by state, or false if the server's counts do not apply.
 func (c *lsCmd) countFromIndex(ctx context.Context, q *queue) (groups map[string]*group, ok bool, _ error) {
-	if c.CountBy != "state" || len(c.State) > 0 || c.Match.Tenant != "" || !c.selectsOnlyByTenant() {
+	others := *c
+	if c.Match.Labels != "" { // the server takes a tenant only together with labels
+		others.Match.Labels, others.Match.Tenant = "", ""
+	}
+	if c.CountBy != "state" || len(c.State) > 0 || others.Match.Tenant != "" || !others.selectsOnlyByTenant() {
 		return nil, false, nil
 	}
-	states, ok, err := q.Jobs.CountJobs(ctx, q.name)
+	states, ok, err := q.Jobs.CountJobs(ctx, q.name, jsapi.Labels(c.Match.Labels), string(c.Match.Tenant))
 	groups = make(map[string]*group)
 	for state, n := range states {
 		groups[string(state)] = &group{Value: string(state), Jobs: int(n), States: map[jsapi.JobState]int{state: int(n)}}
