@@ -15,7 +15,8 @@ func TestChangedStreamsAreReportedOnce(t *testing.T) {
 	want := func(wantKnown bool, want ...record.StreamID) {
 		t.Helper()
 		ids, known := s.TakeChangedStreams()
-		if slices.Sort(ids); known != wantKnown || !slices.Equal(ids, want) {
+		slices.Sort(ids)
+		if known != wantKnown || !slices.Equal(ids, want) {
 			t.Fatalf("changed %v, known %v; want %v, %v", ids, known, want, wantKnown)
 		}
 	}

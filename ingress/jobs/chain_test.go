@@ -107,7 +107,8 @@ func TestLongChainKeepsItsOrderAcrossBlocks(t *testing.T) {
 func (q *queue) wantBlocked(want []uint64) {
 	q.t.Helper()
 	got, ok := q.Find(jsapi.JobBlocked, q.now)
-	if slices.Sort(got); !ok || !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !ok || !slices.Equal(got, want) {
 		q.t.Fatalf("found the blocked jobs %v (%t), want %v", got, ok, want)
 	}
 	for _, seq := range want {

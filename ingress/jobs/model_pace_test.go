@@ -84,7 +84,8 @@ func (r *trial) replace(holder uint64) {
 // removeReplaced follows a call that may have ended leases.
 func (r *trial) removeReplaced() {
 	got := slices.Sorted(maps.Keys(maps.Collect(r.TakeReplaced())))
-	if slices.Sort(r.m.replaced); !slices.Equal(got, r.m.replaced) {
+	slices.Sort(r.m.replaced)
+	if !slices.Equal(got, r.m.replaced) {
 		r.t.Fatalf("Replaced = %v, want %v", got, r.m.replaced)
 	}
 	for _, seq := range got {

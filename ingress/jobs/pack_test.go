@@ -80,7 +80,8 @@ func TestLongLaneKeepsItsOrderAcrossPacks(t *testing.T) {
 		case n < 6:
 			q.failOver()
 			got, _ := q.Find(jsapi.JobReady, q.now)
-			if slices.Sort(got); !slices.Equal(got, want) {
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
 				t.Fatalf("ready jobs = %v, want %v", got, want)
 			}
 		case n < 20:

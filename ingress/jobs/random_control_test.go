@@ -85,7 +85,8 @@ func (r *trial) inspect() {
 	}
 	for _, state := range []jsapi.JobState{jsapi.JobBlocked, jsapi.JobDelayed, jsapi.JobReady, jsapi.JobRunning, jsapi.JobDead} {
 		got, ok := r.Find(state, r.now)
-		if slices.Sort(got); !ok || !slices.Equal(got, byState[state]) {
+		slices.Sort(got)
+		if !ok || !slices.Equal(got, byState[state]) {
 			r.t.Fatalf("Find(%s) = %v, %t, want %v", state, got, ok, byState[state])
 		}
 	}

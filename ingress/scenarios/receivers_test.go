@@ -88,7 +88,8 @@ func (n *node) wantFirstAttempts(want ...uint64) {
 	n.T.Helper()
 	got := n.Deliveries(n.Pull("C", consumePull))
 	seqs := n.Seqs(got)
-	if slices.Sort(seqs); !slices.Equal(seqs, want) {
+	slices.Sort(seqs)
+	if !slices.Equal(seqs, want) {
 		n.T.Fatalf("the next worker got %v, want %v", seqs, want)
 	}
 	for _, d := range got {

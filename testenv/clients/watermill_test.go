@@ -30,7 +30,8 @@ func TestWatermillRetriesARejectedMessage(t *testing.T) {
 		got = append(got, string(m.Payload))
 		m.Ack()
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{"coffee", "tea"}) {
+	slices.Sort(got)
+	if !slices.Equal(got, []string{"coffee", "tea"}) {
 		t.Errorf("received %q, want both messages", got)
 	}
 }

@@ -177,7 +177,8 @@ func TestInconsistentIndexIsRebuiltWithAllItKnew(t *testing.T) {
 				}
 				n.wantFaults(0, 1)
 				n.wantRecountToMatch()
-				if slices.Sort(ran); !slices.Equal(ran, []uint64{8, 9, 10}[:max(len(ran), 2)]) || n.StreamState().Msgs != 7 {
+				slices.Sort(ran)
+				if !slices.Equal(ran, []uint64{8, 9, 10}[:max(len(ran), 2)]) || n.StreamState().Msgs != 7 {
 					t.Fatalf("the jobs %v have run, and %d are left", ran, n.StreamState().Msgs)
 				}
 				if got := n.jobInfos(7); !reflect.DeepEqual(got, want) {

@@ -112,7 +112,8 @@ func TestClientsWorkThroughStreamMoves(t *testing.T) {
 			t.Errorf("%s was stored out of order", p.subject)
 		}
 	}
-	if slices.Sort(acked); len(slices.Compact(slices.Clone(acked))) != len(acked) || last < len(acked) || last > sent {
+	slices.Sort(acked)
+	if len(slices.Compact(slices.Clone(acked))) != len(acked) || last < len(acked) || last > sent {
 		t.Errorf("%d stored of %d sent and %d acknowledged, or a sequence was used twice", last, sent, len(acked))
 	}
 

@@ -313,7 +313,8 @@ func (r *readers) salvage(bin, dir string) {
 			r.note("salvaged %s %6d %s %q %s", filepath.Base(file), m.Seq, m.Subject, m.Header, m.Payload)
 		}
 	}
-	if slices.Sort(r.seen[start:]); len(r.seen) == start {
+	slices.Sort(r.seen[start:])
+	if len(r.seen) == start {
 		r.t.Error("nothing was salvaged")
 	}
 }
