@@ -110,7 +110,7 @@ type LimitInfo struct {
 	Burst      int    `json:"burst"`
 	Paused     bool   `json:"paused"`
 	Running    int    `json:"running"`
-	// Waiting counts the jobs that were set aside, because their value had no room when a worker was free.
+	// Waiting counts the jobs that were passed over, because their value was at its limit when a worker was free.
 	Waiting int `json:"waiting"`
 	// HeldUntil is the end of a value's hold.
 	HeldUntil time.Time `json:"held_until"`

@@ -23,7 +23,7 @@ type Allowance struct {
 type LimitLoad struct {
 	// Running counts the leases, including those of cancelled jobs whose workers have not stopped yet.
 	Running uint64 `json:"running"`
-	// Waiting counts the jobs that are set aside until their value has room.
+	// Waiting counts the jobs that wait until the limit lets their value start another job.
 	Waiting uint64 `json:"waiting"`
 }
 

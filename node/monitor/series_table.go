@@ -19,7 +19,7 @@ var gaugeTable = [gauges]description{
 	consumerHolds:       {"holdfast_consumer_holds", "Held tenants, plus 1 if the whole consumer is held; absent without a hold."},
 	jobsByState:         {"holdfast_jobs", "Jobs of a consumer by state, for the job queues led here."},
 	limitRunning:        {"holdfast_limit_running", "Running jobs of the tasks of a limit, for all of its values."},
-	limitWaiting:        {"holdfast_limit_waiting", "Jobs that are set aside until their value has room under a limit."},
+	limitWaiting:        {"holdfast_limit_waiting", "Jobs that wait until a limit lets their value start another job."},
 	seriesOmitted:       {"holdfast_metrics_omitted_series", "Stream and consumer series left out of this scrape because of --metrics-limit."},
 	groupsOmitted:       {"holdfast_metrics_omitted_groups", "Groups led here whose streams are missing from this scrape because they did not report in time."},
 	statsOmitted:        {"holdfast_metrics_omitted_task_series", "Series of task statistics and rejected publishes left out of this scrape because of --metrics-limit. They come last."},
