@@ -131,7 +131,7 @@ func (r replacer) RetryNow(seq uint64) bool {
 	}
 	job, _ := r.queue.rules.Read(m)
 	j := r.queue.consumerWithJob(m.Subject, &job)
-	if j == nil || !j.canChange() || !j.scheduler.RetryNow(seq, r.queue.now()) {
+	if j == nil || !j.canChange() || !j.scheduler.RetryNow(&job, r.queue.now()) {
 		return false
 	}
 	j.recordAndRequestDispatch()

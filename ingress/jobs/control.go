@@ -51,9 +51,11 @@ func (ix *jobIndex) moveJob(job *Job, due int64, w requestedWait) bool {
 }
 
 // RetryNow ends the backoff of a job, and reports whether it had one. It does not shorten a delay that a worker has asked
-// for, and a suspect keeps its trial.
-func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
+// for, and a suspect keeps its trial. An early retry repeats the job's last attempt, so that frequent calls do not kill the
+// job. The first attempt is never repeated, because its handler may assume that the job has not run before.
+func (s *Scheduler) RetryNow(job *Job, now int64) bool {
 	s.index.advanceClock(now)
+	seq := job.Seq
 	e, ok := s.rows.jobRow(seq)
 	due := s.policy.clock
 	if e.losses >= trialLosses {
@@ -66,9 +68,26 @@ func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
 	if due > s.policy.clock {
 		due = s.roster.offerTrial(seq, s.policy.clock)
 	}
+	if e.deliveries > 1 && s.policy.isEarlyRetry(&e, time.Duration(now-job.Time)) {
+		s.index.refundAttempt(&e)
+	}
 	e.wait = s.policy.waitUntil(due)
 	s.index.resume(e, due)
 	return true
+}
+
+// isEarlyRetry reports whether a job has limited attempts, and is younger than the longest backoffs of those it has used.
+func (p *policy) isEarlyRetry(e *entry, age time.Duration) bool {
+	if p.maxAttempts(e.limits) <= 0 {
+		return false
+	}
+	backoff, longest := p.retryRange(e.limits)
+	for n := e.deliveries; n > 0 && age >= 0; n-- {
+		backoff = min(backoff, longest)
+		age -= backoff
+		backoff *= 2
+	}
+	return age < 0
 }
 
 // Cancel marks the lease of a job as cancelled, if it has a lease. The owner calls it after a request has removed the job

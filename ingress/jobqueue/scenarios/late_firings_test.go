@@ -221,3 +221,26 @@ func TestASearchOfAHistorySelectsTheJobsOfSchedules(t *testing.T) {
 		}
 	})
 }
+
+func TestFrequentFiringsDoNotShortenTheLifeOfAFailingJob(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"max_deliver": 4, "metadata": m{jsapi.MetaRetryBase: "10m", jsapi.MetaRetryMax: "1h"}})
+		n.failFirstFiring(0)
+		for minute := range 10 + 20 + 40 { // the three backoffs
+			n.finishJobs("-NAK the database is down", 2)
+			if minute == 35 {
+				n.FailOver()
+			}
+			pass(time.Minute)
+			if info := n.latest(2); info.State != jsapi.JobReady || info.Attempts == 0 {
+				t.Fatalf("after %d minutes, the job is %+v", minute+1, info)
+			}
+		}
+		n.finishJobs("-NAK the database is down", 2)
+		if info := n.latest(2); info.State != jsapi.JobDead || info.Attempts != 4 {
+			t.Errorf("after its backoffs, the job is %+v", info)
+		}
+	})
+}
