@@ -70,9 +70,9 @@ func TestStepsSurviveAKillAndARestore(t *testing.T) {
 	c.start(t, nil, work...)
 	c.awaitOutput(t, "job info Q 1 --json", `"state": "waiting"`, `"progress": "add"`, `"reason": "ack_wait"`)
 	c.awaitOutput(t, "job info Q --batch squares", fmt.Sprintf("0 pending, %d done, 0 failed", children))
-	c.holdfast(t, "job", "finish", "Q", "approval", "--result", `"Ada"`)
+	c.holdfast(t, "job", "finish", "Q", "approval", "--result", "Ada")
 	checkOrder(t, c.holdfast(t, "job", "wait", "Q", "1", "--result"),
-		fmt.Sprintf("%d, approved by \"Ada\"\n", children*(children+1)*(2*children+1)/6))
+		fmt.Sprintf("%d, approved by Ada\n", children*(children+1)*(2*children+1)/6))
 	c.awaitOutput(t, "queue info Q", fmt.Sprintf(" %d records in Q_HISTORY", children+2))
 }
 

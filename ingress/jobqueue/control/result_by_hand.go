@@ -3,49 +3,21 @@ package control
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// checkResult rejects a result that the waiters or the parent of the job could not decode. The libraries read only JSON,
-// but a queue of scripts may have results in plain text. The job's payload and the newest records tell these apart.
+// checkResult rejects a result that a library could not decode. Only the result of a job with a position is passed on to its
+// parent and its waiters, and no library enqueues a payload in plain text.
 func (o *finishOp) checkResult() *jsapi.Error {
 	info := o.info
-	hasTextPayload := len(info.Data) == info.Size && isPlainText(info.Data)
-	if json.Valid(o.result) || hasTextPayload || !o.queue.isAwaited(info) {
-		return nil
-	}
-	// The result at a position is passed on, so it must be JSON unless the results of the same task are not. Any other
-	// result is optional.
-	isPassedOn := info.Position != nil
-	needsJSON := isPassedOn
-	for other := range o.queue.env.History.RecentlyDone() {
-		switch {
-		case other.ResultTruncated, isPassedOn && other.Subject != info.Subject:
-		case isPlainText(other.Result), len(other.Result)+len(o.result) == 0:
-			return nil
-		case len(other.Result) > 0 && len(o.result) > 0:
-			needsJSON = true
-		}
-	}
-	if !needsJSON {
+	hasTextPayload := info.Size > 0 && len(info.Data) == info.Size && !json.Valid(info.Data)
+	if info.Position == nil || hasTextPayload || json.Valid(o.result) {
 		return nil
 	}
 	return badRequest(`another job waits for job %d and reads its result as JSON: give the value that its task returns, `+
 		`such as "text" with its quotes, or null if it returns nothing`, info.Seq)
-}
-
-func isPlainText(data []byte) bool { return len(data) > 0 && !json.Valid(data) }
-
-// isAwaited reports whether a job has a parent or a waiter, or has a position for one.
-func (q *Queue) isAwaited(info *jsapi.JobInfo) bool {
-	return info.Parent != 0 || info.Position != nil || slices.ContainsFunc(info.Batches, func(name string) bool {
-		batch := q.env.Batches.Info(jobs.BatchName(info.Tenant, name))
-		return batch != nil && batch.Closed
-	})
 }
 
 // replaceResult changes the result of a job that is done, if the request asks for that.

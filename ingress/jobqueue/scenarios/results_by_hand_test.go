@@ -1,6 +1,7 @@
 package scenarios_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"testing"
 
@@ -17,29 +18,26 @@ func TestAResultByHandMustBeReadable(t *testing.T) {
 	t.Parallel()
 	const text = "sent by hand"
 	for name, c := range map[string]struct {
-		payload, earlier, result string
-		positioned, rejected     bool
+		payload, result      string
+		positioned, rejected bool
 	}{
-		"no result for a join":          {payload: "{}", earlier: `"sent"`, positioned: true, rejected: true},
-		"text for a join":               {payload: "{}", earlier: `"sent"`, result: text, positioned: true, rejected: true},
-		"JSON for a join":               {payload: "{}", earlier: `"sent"`, result: "null", positioned: true},
-		"a task that returns nothing":   {payload: "{}", positioned: true},
-		"a task that returns text":      {payload: "{}", earlier: "sent", result: text, positioned: true},
-		"a payload in text":             {payload: "lamp", earlier: "42", result: text, positioned: true},
-		"text among results in JSON":    {payload: "{}", earlier: `"sent"`, result: text, rejected: true},
-		"no result for a mere waiter":   {payload: "{}", earlier: `"sent"`},
-		"text in a queue without proof": {payload: "{}", result: text},
+		"no result for a join":        {positioned: true, rejected: true},
+		"text for a join":             {result: text, positioned: true, rejected: true},
+		"JSON for a join":             {result: "null", positioned: true},
+		"a payload in text":           {payload: "lamp", result: text, positioned: true},
+		"text for a mere waiter":      {result: text},
+		"no result for a mere waiter": {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 				n.PublishJob("s.a")
-				n.finishJobs("+ACK "+c.earlier, 1)
+				n.finishJobs("+ACK 42", 1) // the results of other jobs do not matter
 				member := []string{hdrBatch, "b"}
 				if c.positioned {
 					member = append(member, hdrPosition, "0")
 				}
-				n.Reply(n.Send("s.a", header(member...), c.payload))
+				n.Reply(n.Send("s.a", header(member...), cmp.Or(c.payload, "{}")))
 				n.PublishJob("s.join", jsapi.HdrJobAfter, "b")
 				request := m{"seq": 2, "result": []byte(c.result)}
 				if !c.rejected {

@@ -22,7 +22,7 @@ function resultField(jobs, value) {
   const elements = [
     h("label", {}, "Result", input),
     required && h("p", { class: "muted small" }, "A parent or a waiting job may read this result. Enter what the task would have returned, ",
-      "as JSON unless the queue's results are plain text."),
+      "as JSON if a library reads it."),
   ];
   return { input, elements };
 }
