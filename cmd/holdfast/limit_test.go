@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
@@ -40,6 +41,26 @@ func TestLimitCommandsChangeAndShowLimits(t *testing.T) {
 	limit(shell.ExitOK, "rm Q sites", "Removed this limit", "sites call, fetch site")
 	limit(shell.ExitFailed, "rm Q sites", `no limit "sites"`)
 	j.take()
+}
+
+func TestAMisspelledTaskOfALimitIsReported(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	const warning = `The limit "sites" names the task "fech", which has had no jobs`
+	j.wantOf("limit", shell.ExitOK, "edit Q sites --task fech --max-running 1")
+	wantNoWarning := func() {
+		t.Helper()
+		if info := j.want(shell.ExitOK, "info Q --json"); strings.Contains(info, "names the task") {
+			t.Errorf("the info is %s", info)
+		}
+	}
+	wantNoWarning() // a queue without jobs proves nothing
+	j.job(shell.ExitOK, "add Q fetch 1")
+	j.want(shell.ExitOK, "info Q", warning)
+	j.wantOf("limit", shell.ExitOK, "ls Q", warning)
+	j.wantOf("limit", shell.ExitOK, "edit Q sites --max-running 2", warning)
+	j.wantOf("limit", shell.ExitOK, "edit Q sites --task fetch")
+	wantNoWarning()
 }
 
 func TestARestoredQueueKeepsItsCurrentLimitsOrElseThoseOfTheBackup(t *testing.T) {

@@ -23,6 +23,12 @@ func run(
 	})
 }
 
+func warn(c *natsclient.Client, warnings []string) {
+	for _, warning := range warnings {
+		natsclient.Line(c.Stderr, "Warning: %s", warning)
+	}
+}
+
 // change merges a patch into the limit or the value, and shows the result with its load, which reveals a mistyped value.
 func (r *ref) change(p *natsclient.Process, patch map[string]any) error {
 	return run(p, &r.Client, r.Queue, func(ctx context.Context, c *natsclient.Client) error {
@@ -30,13 +36,12 @@ func (r *ref) change(p *natsclient.Process, patch map[string]any) error {
 		if err != nil {
 			return err
 		}
-		for _, warning := range warnings {
-			natsclient.Line(c.Stderr, "Warning: %s", warning)
-		}
+		warn(c, warnings)
 		list, err := c.Jobs.ListLimits(ctx, r.Queue, string(r.Name), r.Value, 1)
 		if err != nil {
 			return err
 		}
+		warn(c, c.LimitWarnings(ctx, r.Queue, list.Limits))
 		if r.Value == nil {
 			list.Values, list.Partial = nil, false
 		}

@@ -21,6 +21,7 @@ func (l *lsCmd) Run(p *natsclient.Process) error {
 		if err != nil {
 			return err
 		}
+		warn(c, c.LimitWarnings(ctx, l.Queue, list.Limits))
 		if total := len(list.Values); l.Limit > 0 && total > l.Limit {
 			list.Values, list.Partial = list.Values[:l.Limit], true
 			defer natsclient.Line(c.Stderr, "These are the busiest %d of %d values; --limit shows more.", l.Limit, total)

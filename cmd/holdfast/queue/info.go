@@ -228,9 +228,10 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		notes := orZero(queue.Holdfast)
 		s.RejectedPublishes, s.LastRejection = notes.RejectedPublishes, notes.LastRejection
 		s.Quota, s.OutputBytes = notes.Quota, notes.OutputBytes
-		s.Warnings = append(s.Warnings, notes.Warnings...)
 		s.TenantMaxJobs = c.tenantMaxJobs(ctx, s)
 		s.Removals, s.TaskLimits = c.keptRemovals(ctx, s.Name), c.taskLimits(ctx, s.Name)
+		notes.Warnings = append(notes.Warnings, c.LimitWarnings(ctx, s.Name, s.TaskLimits)...)
+		s.Warnings = append(s.Warnings, notes.Warnings...)
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
 			if s.OutputBytes > 0 {
@@ -268,7 +269,7 @@ func (c *client) describeConsumers(w io.Writer, s *summary) {
 	}
 }
 
-// describeQuota also prints the queue's warnings, which concern its quota.
+// describeQuota also prints the queue's warnings, which concern its quota and its limits.
 func describeQuota(w io.Writer, notes *jsapi.StreamNotes) {
 	if q := notes.Quota; q != nil {
 		line(w, "Quota\t%s of %s used (%s)", humanize.IBytes(uint64(q.Used)), humanize.IBytes(uint64(q.Limit)), q.Setting)
