@@ -20,9 +20,13 @@ func TestOutboxGivesEachRowsMessageToItsDigestOnce(t *testing.T) {
 	if info := x.holdfast(t, "job", "info", "Q", "1", "--json"); !strings.Contains(info, `"alerts": 1000`) {
 		t.Errorf("the digest is %.1000s", info)
 	}
+	x.exec("INSERT INTO " + outboxSQL + ` (id, subject, headers, payload) VALUES (md5('bob')::uuid, 'q.digest',
+		'{"Holdfast-Unique": "bob", "Holdfast-Message": "alerts 1"}', 'y')`)
+	x.awaitRows(2) // the full mailbox does not delay another digest of its task
+	x.wantStored("Q", "x y")
 	x.holdfast(t, "job", "cancel", "Q", "1")
 	x.awaitRows(0)
-	if info := x.holdfast(t, "job", "info", "Q", "2", "--json"); !strings.Contains(info, `"alerts": 2`) {
+	if info := x.holdfast(t, "job", "info", "Q", "3", "--json"); !strings.Contains(info, `"alerts": 2`) {
 		t.Errorf("the next digest is %.1000s", info)
 	}
 }

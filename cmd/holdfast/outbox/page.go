@@ -78,7 +78,7 @@ func (p *page) publishNext(ctx context.Context, s *service, jobs []*job) (later 
 			p.postponeJob(j)
 			if isTenantFull(j.err) {
 				p.round.full[j.entry.tenant] = true
-			} else {
+			} else if !isMailboxFull(j) {
 				p.round.failed[j.entry.subject] = true
 			}
 			p.round.blocked = p.round.blocked || blocksQueue(j, p.queue)

@@ -136,6 +136,11 @@ func isTenantFull(err error) bool {
 	return rejected && e.ErrCode == jsapi.CodeStreamStoreFailed && strings.HasPrefix(e.Description, `tenant "`)
 }
 
+// isMailboxFull reports whether the error of a job concerns only the digest with its unique name.
+func isMailboxFull(j *job) bool {
+	return jsapi.IsCode(j.err, jsapi.CodeStreamStoreFailed) && headerValue(j.msg.Header, jsapi.HdrJobMessage) != ""
+}
+
 // blocksQueue reports whether the error of a job would meet the queue's jobs of other subjects too.
 func blocksQueue(j *job, queue *jsapi.StreamConfig) bool {
 	e, rejected := errors.AsType[*jsapi.Error](j.err)
