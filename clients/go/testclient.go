@@ -498,6 +498,8 @@ func (m *memory) handleJobRequest(verb, queue string, request *apiRequest) (answ
 		return nil, fmt.Errorf("%w in queue %s", ErrUnknownJob, queue)
 	case verb == "INFO":
 		return m.handleInfo(job, request)
+	case verb == "CANCEL" && job.purged && job.onFailure != nil:
+		err = rejectedf("job %d is purged, so a cancel cannot start its failure task %q", job.Seq, job.onFailure.Task)
 	case verb == "CANCEL":
 		m.cancelForGood(job, "")
 	case verb == "ERASE":

@@ -147,6 +147,7 @@ func cancelsOrPurges(c *trial) {
 	c.manage("purge", nil).fails("rejected", "use cancel")
 	c.manage("purge", object{"skip_failure_tasks": true}).is(1)
 	c.ends(purged, "cancelled")
+	purged.send("cancel").fails("rejected", "is purged")
 	equal(c.t, "the job with the ID of the purged one", c.add(object{"id": "purged"}).Seq, purged.Seq+1)
 	c.counts(object{"ready": 2, "paused": true})
 	c.manage("cancel", object{"task": "undo"}).is(1)

@@ -546,6 +546,9 @@ export class FakeServer implements Transport, Leases {
     if (verb === "ERASE") return this.#management.erase(job);
     if (job.end && verb === "SIGNAL" && job.journal.hasHadMessage(body.message_id)) return { duplicate: true };
     if (job.end && (verb === "RUN" || verb === "SIGNAL")) return refusal(10003, "the job has ended");
+    if (verb === "CANCEL" && job.purged && job.queue.tasks.get(job.task)?.onFailure) {
+      return refusal(10003, `job ${job.seq} is purged, so a cancel cannot start its failure task`);
+    }
     if (verb === "CANCEL") this.#cancel(job);
     if (verb === "RUN") return this.#runNow(job, body.wait_name);
     if (verb === "SIGNAL") {

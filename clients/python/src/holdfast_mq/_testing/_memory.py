@@ -710,6 +710,8 @@ class Memory(Connection):
         if verb in ("SIGNAL", "RUN") and job.ended and not job.journal.has_had_message(request.get("message_id")):
             raise Rejection("the job has ended")
         if verb == "CANCEL":
+            if job.purged and (task := self.handler(job)) and declare_failure_task(task):
+                raise Rejection(f"job {job.seq} is purged, so a cancel cannot start its failure task")
             self._cancel(job)
         elif verb == "RUN":
             self._run_now(job, request.get("wait_name"))
