@@ -88,6 +88,10 @@ func TestHTTPLoginsKeepTheirAccountsAndCanBeRevoked(t *testing.T) {
 	g.expect("POST /v1/queues/T/tasks/billing.run?tenant=acme", "", "400.*Holdfast-Tenant-Token", producer, inbox)
 	g.expect("POST /v1/queues/T/tasks/billing.run?tenant=acme", "", `202 {"seq":1`, producer, inbox, "Holdfast-Tenant-Token: 2")
 	g.expect("POST /v1/queues/NONE/tasks/a", "", "404.*unknown_queue", producer, inbox)
+	// To this user, a deleted queue looks like one without a leader, unless the job arrives during the deletion.
+	shop.send("$JS.API.STREAM.DELETE.T", "", "success")
+	g.expect("POST /v1/queues/T/tasks/billing.run?tenant=acme", "", "(503.*no leader or was deleted|404.*unknown_queue)",
+		producer, inbox, "Holdfast-Tenant-Token: 2")
 
 	read := g.follow("GET /jobs/1/events", ann)
 	writeSettings(t, dir, "nats.conf", strings.Replace(users, "before", "after", 1))
