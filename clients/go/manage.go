@@ -359,13 +359,10 @@ type removalOptions struct {
 }
 
 func (f Filter) newRemoval(labels Labels) *removalOptions {
-	options := &removalOptions{
+	return &removalOptions{
 		Token: rand.Text(), Task: f.Task, Permanent: f.Permanent, SkipFailureTasks: f.SkipFailureTasks,
+		Selection: &apiRequest{State: f.State, Task: f.Task, Tenant: f.Tenant, Labels: labels},
 	}
-	if f.State == "" {
-		options.Selection = &apiRequest{Task: f.Task, Tenant: f.Tenant, Labels: labels}
-	}
-	return options
 }
 
 func (q *Queue) remove(ctx context.Context, action string, f Filter) (removed int, _ error) {

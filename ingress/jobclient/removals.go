@@ -16,10 +16,12 @@ const undoPoll = 20 * time.Millisecond
 // SelectionOf returns the selection of a search, or nil if the search has other conditions too.
 func SelectionOf(search *jsapi.JobSearchRequest) *jsapi.JobSelection {
 	s := jsapi.JobSelection{
-		Task: search.Task, Filter: search.Filter, Tenant: search.Tenant, Key: search.Key, Labels: search.Labels,
+		State: search.State, Task: search.Task, Filter: search.Filter, Tenant: search.Tenant, Key: search.Key,
+		Labels: search.Labels,
 	}
 	covered := jsapi.JobListRequest{
-		Task: s.Task, Filter: s.Filter, Tenant: s.Tenant, Key: s.Key, Labels: s.Labels, AllTenants: search.AllTenants,
+		State: s.State, Task: s.Task, Filter: s.Filter, Tenant: s.Tenant, Key: s.Key, Labels: s.Labels,
+		AllTenants: search.AllTenants,
 	}
 	if search.Text != "" || search.JobListRequest != covered {
 		return nil

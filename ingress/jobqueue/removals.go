@@ -29,7 +29,6 @@ type removals struct {
 	undoing  bool // an undoOp is in flight or scheduled
 	resuming bool // it is storing a job right now
 	sweeper  removalSweeper
-	erased   erasedSelections
 }
 
 // An openRemoval expects further jobs until a time.
@@ -42,19 +41,14 @@ func newRemovals(q *Queue) *removals {
 	r := &removals{queue: q, store: removal.Load(q.rows, q.planned.Touch), open: map[string]openRemoval{}}
 	r.sweeper.removals = r
 	if last := r.store.Get(r.store.Last); last != nil && last.OpenAt > q.now()-int64(time.Minute) {
-		r.open[last.Token] = openRemoval{until: q.now() + int64(openFor), wholeQueue: selectsAll(last.Selection)}
+		r.open[last.Token] = openRemoval{until: q.now() + int64(openFor), wholeQueue: last.SelectsAll()}
 	}
 	return r
-}
-
-func selectsAll(s *jsapi.JobSelection) bool {
-	return s != nil && (*s == jsapi.JobSelection{} || *s == jsapi.JobSelection{Filter: ">"})
 }
 
 // reload discards the planned state, after the plan was rebuilt.
 func (r *removals) reload() {
 	r.store.Reload()
-	r.erased = erasedSelections{}
 	r.sweeper.root, r.sweeper.seq, r.sweeper.swept = 0, 0, 0
 	r.continueWork()
 }
@@ -94,7 +88,8 @@ func (r *removals) Open(req *jsapi.JobBulkRequest) (*removal.Removal, *jsapi.Err
 	}
 	if current == nil {
 		current = &removal.Removal{Token: options.Token, Letter: q.deadLetters.LastSeq()}
-		current.Action, current.Selection = req.Action, options.Selection
+		current.Action = req.Action
+		current.SetSelection(options.Selection)
 		current.Time = time.Unix(0, q.now()).UTC()
 		current.Permanent = r.whyPermanent(options)
 		if q.group.Features.Current() >= removal.Level {
@@ -102,7 +97,7 @@ func (r *removals) Open(req *jsapi.JobBulkRequest) (*removal.Removal, *jsapi.Err
 		}
 	}
 	current.OpenAt = q.now()
-	r.open[options.Token] = openRemoval{until: q.now() + int64(openFor), wholeQueue: selectsAll(options.Selection)}
+	r.open[options.Token] = openRemoval{until: q.now() + int64(openFor), wholeQueue: current.SelectsAll()}
 	r.dropExcess()
 	r.continueWork()
 	return current, nil

@@ -163,7 +163,9 @@ func (r *removals) entryOf(m *record.Message, job *jobs.Job) *kept.Job {
 		entry.Interrupted = true
 		entry.Attempts -= min(entry.Attempts, 1)
 	}
-	if entry.Interrupted || q.journals.Due(m.Seq) != 0 || q.steps.Due(m.Seq) > now {
+	workflowDue, stepDue := q.journals.Due(m.Seq), q.steps.Due(m.Seq)
+	entry.SuspendedUntil = cmp.Or(workflowDue, stepDue)
+	if entry.Interrupted || workflowDue != 0 || stepDue > now {
 		entry.Due = 0
 	}
 	return entry

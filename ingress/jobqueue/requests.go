@@ -197,6 +197,17 @@ func (x controlIndex) LeaseEnd(seq uint64) (end int64) {
 	return end
 }
 
+func (x controlIndex) Stopping(from uint64) (seqs []uint64) {
+	for j := range x.queue.allConsumers {
+		for seq, attempt := range j.scheduler.Leases {
+			if attempt.Gone && seq >= from {
+				seqs = append(seqs, seq)
+			}
+		}
+	}
+	return seqs
+}
+
 func (x controlIndex) PostponeIfEarly(m *record.Message) bool { return x.queue.postponeIfEarly(m) }
 
 func (x controlIndex) Cancel(subject string, seq uint64) { x.queue.cancelJob(subject, seq, endCause{}) }

@@ -153,30 +153,34 @@ func (o *undoOp) Fail(bool) {}
 type laterCancels struct {
 	undoing  []uint64
 	upTo     uint64                        // the newest removal that has been read
-	byTenant map[string][]jsapi.JobRemoval // the tenant "" stands for all
+	byTenant map[string][]*removal.Removal // the tenant "" stands for all
 }
 
 // load reads the next removals, and reports whether none is left.
 func (c *laterCancels) load(store *removal.Store) (complete bool) {
 	if !slices.Equal(c.undoing, store.Undoing) {
-		*c = laterCancels{undoing: store.Undoing, upTo: store.Undoing[0], byTenant: map[string][]jsapi.JobRemoval{}}
+		*c = laterCancels{undoing: store.Undoing, upTo: store.Undoing[0], byTenant: map[string][]*removal.Removal{}}
 	}
 	for n := 0; c.upTo < store.Last && n < removalStep; n++ {
 		c.upTo++
 		later := store.Get(c.upTo)
 		if later != nil && later.Action == jsapi.BulkCancel && later.Selection != nil && !later.Undone {
-			c.byTenant[later.Selection.Tenant] = append(c.byTenant[later.Selection.Tenant], later.JobRemoval)
+			c.byTenant[later.Selection.Tenant] = append(c.byTenant[later.Selection.Tenant], later)
 		}
 	}
 	return c.upTo >= store.Last
 }
 
-// selects reports whether a cancel after the removal number selects a job.
-func (c *laterCancels) selects(number uint64, job *jsapi.JobInfo, task string) bool {
-	matches := func(later jsapi.JobRemoval) bool {
+// selects reports whether a cancel after the removal number selects a job of that removal.
+func (c *laterCancels) selects(number uint64, x *resumption) bool {
+	q, job := x.queue, new(jsapi.JobInfo)
+	q.history.Describe(job, x.m)
+	task := q.stats.table.Name(job.Subject)
+	matches := func(later *removal.Removal) bool {
 		s := later.Selection
 		return later.Number > number && cmp.Or(s.Task, task) == task && cmp.Or(s.Key, job.Key) == job.Key &&
-			jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), job.Subject) && job.Labels.Match(s.Labels)
+			jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), job.Subject) && later.SelectsLabels(job.Labels) &&
+			x.couldHaveState(s.State, later.Time.UnixNano())
 	}
 	return slices.ContainsFunc(c.byTenant[""], matches) || slices.ContainsFunc(c.byTenant[job.Tenant], matches)
 }

@@ -59,21 +59,33 @@ func (o *undoOp) resumeJob(from *removal.Removal, seq uint64) (size uint64, _ *j
 // obstacle returns why a job stays in its removal for now, or "".
 func (o *undoOp) obstacle(from *removal.Removal, x *resumption) jsapi.Omission {
 	q, m := x.queue, x.m
-	if !x.isJob {
-		return ""
-	}
-	if !deadletter.StoresSubject(q.stream.Config(), m.Subject) {
+	if x.isJob && !deadletter.StoresSubject(q.stream.Config(), m.Subject) {
 		return jsapi.OmittedNotAccepted
 	}
-	if len(o.cancels.byTenant) == 0 || q.failures.links.RecordOf(m) != nil {
-		return ""
-	}
-	job := &jsapi.JobInfo{Subject: m.Subject, Labels: jobs.LabelsIn(m.Header)}
-	q.rules.DescribeHeaders(job, m)
-	if o.cancels.selects(from.Number, job, q.stats.table.Name(m.Subject)) {
+	if len(o.cancels.byTenant) > 0 && q.failures.links.RecordOf(m) == nil && o.cancels.selects(from.Number, x) {
 		return jsapi.OmittedLaterCancel
 	}
 	return ""
+}
+
+// couldHaveState reports whether the job could have had a state at a time, if it had stayed in the queue without a further
+// run. The empty state stands for all states of jobs.
+func (x *resumption) couldHaveState(state jsapi.JobState, at int64) bool {
+	switch due := cmp.Or(x.entry.Due, x.entry.SuspendedUntil); {
+	case !x.isJob:
+		return state == jsapi.JobSchedule
+	case state == "":
+		return true
+	case state == jsapi.JobBlocked:
+		return x.job.Key != jobs.Name{}
+	case x.entry.Interrupted:
+		return state == jsapi.JobRunning || state == jsapi.JobReady
+	case x.entry.Waiting || due == jobs.WaitingDueTime:
+		return state == jsapi.JobWaiting
+	case due > at:
+		return state == jsapi.JobDelayed
+	}
+	return state == jsapi.JobReady
 }
 
 // expiry returns when the job expires, or jobs.Never.

@@ -51,21 +51,24 @@ type RemovalOptions struct {
 
 // JobSelection selects the jobs that match all of its fields that are set, as in a JobListRequest.
 type JobSelection struct {
-	Task   string `json:"task,omitempty"`
-	Filter string `json:"filter,omitempty"`
-	Tenant string `json:"tenant,omitempty"`
-	Key    string `json:"key,omitempty"`
-	Labels Labels `json:"labels,omitempty"`
+	State  JobState `json:"state,omitempty"`
+	Task   string   `json:"task,omitempty"`
+	Filter string   `json:"filter,omitempty"`
+	Tenant string   `json:"tenant,omitempty"`
+	Key    string   `json:"key,omitempty"`
+	Labels Labels   `json:"labels,omitempty"`
 }
 
 // JobRemoval describes one purge or bulk cancel.
 type JobRemoval struct {
 	Number uint64 `json:"number"`
 	// Action is BulkCancel or BulkPurge.
-	Action    string        `json:"action"`
-	Time      time.Time     `json:"time"`
-	Expires   time.Time     `json:"expires,omitzero"`
-	Selection *JobSelection `json:"selection,omitempty"`
+	Action  string    `json:"action"`
+	Time    time.Time `json:"time"`
+	Expires time.Time `json:"expires,omitzero"`
+	// Selection has no labels, because a removal keeps only their names.
+	Selection  *JobSelection `json:"selection,omitempty"`
+	LabelNames []string      `json:"label_names,omitempty"`
 	// Removed counts its jobs, with their descendants and with Schedules. Kept counts those that an undo may still resume,
 	// and Resumed those that an undo has resumed.
 	Removed   uint64 `json:"removed"`

@@ -63,8 +63,10 @@ func (u *undoCmd) list(w io.Writer, c *client, removals []jsapi.JobRemoval) {
 // nameOf returns the action of a removal with its selection, as in "cancel, tenant acme".
 func nameOf(r *jsapi.JobRemoval) string {
 	words, s := []string{r.Action}, orZero(r.Selection)
-	labels := natsclient.DescribeLabels(s.Labels)
-	fields := [][2]string{{"task", s.Task}, {"filter", s.Filter}, {"tenant", s.Tenant}, {"key", s.Key}, {"labels", labels}}
+	fields := [][2]string{
+		{"state", string(s.State)}, {"task", s.Task}, {"filter", s.Filter}, {"tenant", s.Tenant}, {"key", s.Key},
+		{"labels", strings.Join(r.LabelNames, " ")},
+	}
 	for _, field := range fields {
 		if field[1] != "" {
 			words = append(words, field[0]+" "+field[1])

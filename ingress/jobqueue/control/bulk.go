@@ -106,9 +106,8 @@ type bulkOp struct {
 type bulkProgress struct {
 	jsapi.JobBulkResponse
 	left []uint64
-	// An erasure ends with passes over the removals and the kept jobs, whose positions are zero at their start and end.
-	removalFrom uint64
-	keptFrom    []byte
+	// An erasure ends with a pass over the kept jobs, whose position is nil at its start and end.
+	keptFrom []byte
 	// searchFrom is the position of a secondPassOp.
 	searchFrom uint64
 }
@@ -159,7 +158,7 @@ func (o *bulkOp) Done(*plan.Planner) {
 	case o.abandoned:
 	case o.err != nil:
 		o.call.Error(o.err)
-	case len(o.applied.left) > 0 || o.applied.removalFrom != 0 || o.applied.keptFrom != nil:
+	case len(o.applied.left) > 0 || o.applied.keptFrom != nil:
 		o.queue.stream.YieldReply(o)
 	default:
 		o.call.Answer(o.applied.JobBulkResponse)

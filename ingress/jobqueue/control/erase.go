@@ -121,10 +121,7 @@ func (o *bulkOp) eraseStep() uint64 {
 		}
 		step.left = step.left[1:]
 	}
-	if o.err == nil && len(step.left) == 0 && step.keptFrom == nil {
-		step.removalFrom = o.queue.env.Removals.EraseSelections(o.req.Tenant, step.removalFrom)
-	}
-	if o.err == nil && len(step.left) == 0 && step.removalFrom == 0 {
+	if o.err == nil && len(step.left) == 0 {
 		var erased uint64
 		erased, step.keptFrom = o.queue.env.Removals.EraseTenant(o.req.Tenant, step.keptFrom)
 		step.Changed += erased

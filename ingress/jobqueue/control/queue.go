@@ -2,7 +2,6 @@ package control
 
 import (
 	"fmt"
-	"iter"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -50,6 +49,8 @@ type Index interface {
 	PostponeIfEarly(m *record.Message) bool
 	// LeaseEnd returns when the lease of a job expires, or 0 if it has none. A removed job has one until its worker stops.
 	LeaseEnd(seq uint64) int64
+	// Stopping returns the removed jobs from a sequence on that still have a lease.
+	Stopping(from uint64) []uint64
 	// Cancel removes a job, and notifies its worker.
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
@@ -101,7 +102,6 @@ type History interface {
 	Record(seq uint64) *jsapi.JobInfo
 	Receipts(seq uint64) mailbox.Receipts
 	RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo
-	RecentlyDone() iter.Seq[*jsapi.JobInfo]
 	Tenants() (tenants []string, complete bool)
 	SeqOfID(id jobs.Name) uint64
 	Outcome(seq uint64, id jobs.Name) *jsapi.JobInfo

@@ -40,9 +40,6 @@ type Removals interface {
 	HolderOfID(id jobs.Name) uint64
 	// EraseTenant is one step of erasing the kept jobs of a tenant. The first and the last position are nil.
 	EraseTenant(tenant string, from []byte) (erased uint64, next []byte)
-	// EraseSelections is one step of erasing the labels that a tenant's removals have selected. The first and the last
-	// position are 0.
-	EraseSelections(tenant string, from uint64) (next uint64)
 }
 
 // removeStepJobs is the most jobs that a JOB.BULK removes in one commit.
@@ -71,7 +68,7 @@ func (q *Queue) prepareRemoval(req *jsapi.JobBulkRequest) *jsapi.Error {
 	if max(len(s.Task), len(s.Tenant)) > maxName || len(s.Filter) > record.MaxSubject {
 		return badRequest(`invalid "selection": its "task" and "tenant" have at most %d bytes`, maxName)
 	}
-	_, err := q.newSelector(&jsapi.JobListRequest{Filter: s.Filter, Labels: s.Labels})
+	_, err := q.newSelector(&jsapi.JobListRequest{State: s.State, Filter: s.Filter, Labels: s.Labels})
 	return err
 }
 
@@ -114,7 +111,8 @@ func (o *bulkOp) removeStep(p *plan.Planner, s *plan.Stream) uint64 {
 
 func (o *bulkOp) noteIfStopping(s *plan.Stream, seq uint64) {
 	step := &o.planned
-	if len(step.Stopping) < jsapi.MaxJobListScan && o.queue.env.Index.LeaseEnd(seq) != 0 && s.Planned(seq) == nil {
+	isStopping := o.queue.env.Index.LeaseEnd(seq) != 0 && s.Planned(seq) == nil
+	if isStopping && len(step.Stopping) < jsapi.MaxJobListScan && !slices.Contains(step.Stopping, seq) {
 		step.Stopping = append(slices.Clip(step.Stopping), seq)
 	}
 }

@@ -59,6 +59,9 @@ func (o *secondPassOp) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	o.queue.secondPasses[o] = struct{}{}
+	if o.planned.Removal == nil { // this is the first step
+		o.planned.Stopping = o.cancelledEarlier()
+	}
 	if o.chaseUntil == 0 {
 		o.lastSeq, o.chaseUntil = s.State().LastSeq, p.Now()+int64(maxChase)
 	}
@@ -72,6 +75,18 @@ func (o *secondPassOp) Plan(p *plan.Planner) uint64 {
 	}
 	o.waits = !more && len(step.left) == 0 && o.awaitsWorkers(p.Now())
 	return dependsOn
+}
+
+// cancelledEarlier returns the selected jobs that have left the queue, but still run. If this request is a repeat, its first
+// try has cancelled them, and the search cannot find them any more.
+func (o *secondPassOp) cancelledEarlier() (running []uint64) {
+	for _, seq := range o.queue.env.Index.Stopping(o.search.req.From) {
+		job := o.queue.describeEnded(seq)
+		if len(running) < jsapi.MaxJobListScan && (job == nil || o.search.selectsAttributes(job)) {
+			running = append(running, seq)
+		}
+	}
+	return running
 }
 
 func (o *secondPassOp) awaitsWorkers(now int64) bool {

@@ -371,9 +371,6 @@ func TestAnErasureLeavesNoLabel(t *testing.T) {
 		running := n.Fetch(2)
 		n.confirm(running[0], "", "")
 		n.confirm(running[1], "+TERM", "")
-		for range 200 { // the removals take more than one step
-			n.wantBulk(m{"action": "purge", "seqs": []uint64{n.PublishJob("s.a").Seq}}, 1, 0)
-		}
 		selection := m{"tenant": "acme", "labels": m{"user": secret}}
 		n.wantBulk(m{"action": "cancel", "seqs": []uint64{4}, "removal": m{"selection": selection}}, 1, 0)
 		n.wantLabelRows(2, 2, 6)
@@ -382,5 +379,56 @@ func TestAnErasureLeavesNoLabel(t *testing.T) {
 		if left := n.countStored(secret); left > 0 {
 			t.Errorf("the label is still stored %d times", left)
 		}
+	})
+}
+
+func TestARemovalKeepsNoValueOfALabel(t *testing.T) {
+	t.Parallel()
+	for name, erase := range map[string]func(*node){
+		"of the job":    func(n *node) { n.jobCall("ERASE", m{"seq": 2}) },
+		"of the tenant": func(n *node) { n.eraseTenant("acme") },
+	} {
+		t.Run("after an erasure "+name, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+				secret := secretOf("acme")
+				n.PublishJob("s.a")
+				n.removeJobs(jsapi.BulkPurge, nil, nil)
+				n.PublishJob("s.a", hdrLabels, `{"user":"`+secret+`"}`, jsapi.HdrJobTenant, "acme")
+				forAllTenants := m{"selection": m{"labels": m{"user": secret}}}
+				n.wantBulk(m{"action": "cancel", "seqs": []uint64{2}, "removal": forAllTenants}, 1, 0)
+				erase(n)
+				if left := n.countStored(secret); left > 0 {
+					t.Errorf("the label is still stored %d times", left)
+				}
+				if names := n.removals()[1].LabelNames; !slices.Equal(names, []string{"user"}) {
+					t.Errorf("the removal names the labels %q", names)
+				}
+				n.wantUndo(1, 1)
+			})
+		})
+	}
+}
+
+func TestARepeatedSecondPassWaitsForTheJobsThatItsFirstTryHasCancelled(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.PublishJob("s.a", hdrLabels, order17)
+		n.PublishJob("s.a", hdrLabels, `{"order":"18"}`)
+		running := n.Fetch(2)
+		for _, job := range running {
+			n.replyWith(job, "+WPI 1h", "")
+		}
+		n.jobCall("CANCEL", m{"seq": 2})
+		const request = `{"action":"cancel","removal":{"token":"t"},"second_pass":{"labels":` + order17 + `,"from":1}}`
+		inbox := n.sendJobCall("BULK", request)
+		pass(time.Second)
+		n.WantNoReply(inbox, "the job still runs")
+		n.FailOver()
+		inbox = n.sendJobCall("BULK", request)
+		pass(time.Second)
+		n.WantNoReply(inbox, "the job still runs under the next leader")
+		pass(jsapi.MaxJobWait)
+		n.wantSecondPass(inbox, 0, 1)
 	})
 }

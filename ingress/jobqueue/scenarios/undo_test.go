@@ -360,6 +360,45 @@ func TestALaterCancelKeepsItsJobsOutOfAnUndo(t *testing.T) {
 	})
 }
 
+func TestALaterCancelByStateKeepsTheJobsThatCouldHaveThatStateOutOfAnUndo(t *testing.T) {
+	t.Parallel()
+	for state, want := range map[string][]uint64{
+		"running": {1}, "waiting": {8}, "ready": {1, 4, 5, 7}, "delayed": {2, 3, 6}, "blocked": {5}, "schedule": {9}, "dead": nil,
+	} {
+		t.Run(state, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+				for range 3 {
+					n.PublishJob("s.a")
+				}
+				started := n.wantWorkflows(1, 2, 3)
+				n.confirm(started[1], awaiting(`{"name":"go","signals":["go"]}`), "")
+				n.confirm(started[2], awaiting(`{"name":"nap","timeout":3600000}`), "")
+				n.PublishJob("s.a", hdrBatch, "b")
+				n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+				n.PublishJob("s.a", jsapi.HdrJobDelay, "1h")
+				n.PublishJob("s.a", jsapi.HdrJobDelay, "1m") // it is due before the cancel
+				n.PublishJob("s.a", jsapi.HdrJobAfter, "b")
+				n.changeSchedule(everyMinute(m{"pattern": "@every 9h"}))
+				for _, seq := range n.searchAll("S", m{"state": state}) {
+					if seq != 7 && !slices.Contains(want, seq) {
+						t.Fatalf("job %d has this state before the purge", seq)
+					}
+				}
+				n.removeJobs(jsapi.BulkPurge, nil, m{"everything": true})
+				pass(2 * time.Minute)
+				n.removeJobs(jsapi.BulkCancel, m{"state": state}, nil)
+				n.FailOver()
+				must[jsapi.JobUndoResponse](n, "JOB.UNDO.S", m{"removals": []uint64{1}})
+				pass(200 * time.Millisecond)
+				if got := n.removals()[0].OmittedJobs[jsapi.OmittedLaterCancel]; !slices.Equal(got, want) {
+					t.Errorf("the undo omits %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}
+
 func TestARemovedScheduleMakesUpOneFiringUnlessItsNameIsTaken(t *testing.T) {
 	t.Parallel()
 	forBothRemovals(t, func(t *testing.T, n *node, action string) {

@@ -37,6 +37,8 @@ type Removed struct {
 	Interrupted, Waiting bool
 	// Attempts counts its attempts, without an interrupted one.
 	Attempts uint64
+	// SuspendedUntil is when its latest suspension ends or has ended, or 0.
+	SuspendedUntil int64
 	// Steps are the batches of its latest step.
 	Steps []string
 	// Late are the late firings that waited for it, or those of a schedule.
@@ -60,7 +62,8 @@ func (j *Job) encode() []byte {
 	if j.Published == 0 {
 		return value
 	}
-	value = codec.AppendUvarints(value, uint64(j.Published), j.Size, j.Attempts, uint64(len(j.Names)))
+	value = codec.AppendUvarints(value, uint64(j.Published), j.Size, j.Attempts, uint64(j.SuspendedUntil))
+	value = codec.AppendUvarints(value, uint64(len(j.Names)))
 	for _, name := range j.Names {
 		value = append(value, name[:]...)
 	}
@@ -89,6 +92,7 @@ func decodeJob(value []byte) (j Job) {
 	}
 	j.Published = int64(r.Uvarint())
 	j.Size, j.Attempts = r.Uvarint(), r.Uvarint()
+	j.SuspendedUntil = int64(r.Uvarint())
 	j.Names = make([]jobs.Name, r.UpTo(2))
 	for i := range j.Names {
 		copy(j.Names[i][:], r.Take(uint64(len(jobs.Name{}))))

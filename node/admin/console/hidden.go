@@ -59,25 +59,15 @@ func withoutContents(body any) (hidden any, known bool) {
 		}
 	case askPage:
 		hideQuestions(b.Asks)
-	case removalList:
-		b.hideLabels()
 	case relatives:
 		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
 	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, tenantList, limitList, workflow,
-		jsapi.JobStatsResponse:
+		removalList, jsapi.JobStatsResponse:
 	default:
 		return nil, false
 	}
 	return body, true
-}
-
-func (l removalList) hideLabels() {
-	for _, r := range l.Removals {
-		if r.Selection != nil && r.Selection.Labels != "" {
-			r.Selection = nil
-		}
-	}
 }
 
 func (r *relatives) hideContents() {

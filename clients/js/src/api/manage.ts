@@ -238,7 +238,7 @@ export class Manager {
     if (typeof permanent !== "boolean" || typeof skipFailureTasks !== "boolean") {
       throw invalid("permanent and skipFailureTasks must be true or false");
     }
-    const selection = state ? undefined : { task, tenant, labels };
+    const selection = { state, task, tenant, labels };
     const options = { task, permanent, skip_failure_tasks: skipFailureTasks, selection };
     if (action === "cancel" && labels && !state) return this.#cancelByLabel(conditions, options);
     let removed = 0;

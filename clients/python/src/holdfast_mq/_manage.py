@@ -462,7 +462,7 @@ async def _cancel_by_label(endpoint: Endpoint, conditions: Json, options: Json, 
 
 def _removal(conditions: Json, pages: list[list[int]]) -> Json:
     """Return the fields that make several requests one removal."""
-    selection = None if "state" in conditions else {name: v for name, v in conditions.items() if name != "all_tenants"}
+    selection = {name: v for name, v in conditions.items() if name != "all_tenants"}
     return {
         "token": str(uuid.uuid4()),
         "total": sum(map(len, pages)),

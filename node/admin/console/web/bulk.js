@@ -217,12 +217,14 @@ export async function changeAll(action, queue, query) {
   /** @type {string[]} */
   let schedules = [];
   const labels = query.label ? Object.fromEntries([query.label.split(/=(.*)/s, 2)]) : undefined;
-  const selection = query.state || query.text ? undefined : { filter: query.filter, tenant: query.tenant, key: query.key, labels };
+  // These two lists are views, which a selection cannot name.
+  const hasOtherConditions = query.text || query.state === "retrying" || query.state === "failing";
+  const selection = hasOtherConditions ? undefined : { state: query.state, filter: query.filter, tenant: query.tenant, key: query.key, labels };
   const request = () => ({
     ...queue, action, state: query.state, text: query.text, in: field.chosen(), children: options?.children(), removal: { ...scope.chosen(), selection },
   });
   const counted = () => merge(field.select(found?.groups ?? []), schedules);
-  const hasSecondPass = cancels && Boolean(selection?.labels);
+  const hasSecondPass = cancels && !query.state && Boolean(selection?.labels);
   const change = changer(request, counted, choices, hasSecondPass ? () => found?.to : undefined);
 
   /**

@@ -2,7 +2,6 @@
 
 import { strong } from "./actions.js";
 import { get, post, retrying } from "./api.js";
-import { labelLinks } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h, patch } from "./dom.js";
 import { capital, integer, plural, sentence } from "./format.js";
@@ -104,7 +103,8 @@ export function removalPanel({ account, stream }, signal, refreshQueue) {
         actionButton("Undo", () => undo(queue, r).then(() => Promise.all([refresh(), refreshQueue()])), { "aria-label": `Undo removal ${r.number}` }))),
     h("p", { class: "facts" }, moment(r.time),
       ...Object.entries(r.selection ?? {}).map(([field, value]) =>
-        h("span", {}, `${capital(field)} `, h("span", { class: "value" }, typeof value === "string" ? name(value) : labelLinks(queue, r.selection ?? {})))),
+        h("span", {}, `${capital(field)} `, h("span", { class: "value" }, name(String(value))))),
+      r.label_names && h("span", {}, "Labels ", h("span", { class: "value" }, r.label_names.join(", "))),
       r.kept > 0 && r.expires && h("span", {}, `Keeps ${integer(r.kept)}, and expires `, moment(r.expires)),
       r.undone && h("span", {}, `Resumed ${integer(r.resumed ?? 0)}`)),
     r.permanent && h("p", {}, `It cannot be undone, because ${r.permanent}.`),

@@ -120,12 +120,12 @@
  *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[], undone?: Choice[],
  *   accepted?: boolean, rejected?: string, removal?: Removal, failure_jobs?: number, stopping?: string[] }} Outcome
  * @typedef {{ children: number, bound: number, failure_tasks: string[], parents: string[] }} CancelEffects
- * @typedef {{ task?: string, filter?: string, tenant?: string, key?: string, labels?: Record<string, string> }} Selection
+ * @typedef {{ state?: string, task?: string, filter?: string, tenant?: string, key?: string, labels?: Record<string, string> }} Selection
  * @typedef {{ token?: string, more?: boolean, total?: number, selection?: Selection, permanent?: boolean, everything?: boolean,
  *   skip_failure_tasks?: boolean }} RemovalOptions
  * @typedef {{ number: string, action: string, time: string, expires?: string, selection?: Selection, removed: number, schedules?: number,
  *   kept: number, resumed?: number, omitted?: { count: number, why: string }[], permanent?: string, undone?: boolean,
- *   undoing?: boolean, error?: string }} Removal
+ *   label_names?: string[], undoing?: boolean, error?: string }} Removal
  * @typedef {{ removals: Removal[], older: number }} RemovalList
  * @typedef {{ position: number, type?: string, topic?: string, step?: string, text: string, is_string?: boolean, level?: string,
  *   time?: number, attempt?: number, from?: number, all?: boolean, reason?: string }} OutputLine
