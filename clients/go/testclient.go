@@ -35,11 +35,12 @@ func NewTestClient(options ...ClientOption) *TestClient {
 	c := newClient(options)
 	m := &memory{
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
-		holds:    memoryHolds{},
-		limits:   map[string]memoryLimits{},
-		tenants:  memoryTenants{},
-		options:  map[taskName]headers{},
-		messages: map[messageName]uint64{},
+		holds:     memoryHolds{},
+		limits:    map[string]memoryLimits{},
+		tenants:   memoryTenants{},
+		options:   map[taskName]headers{},
+		onFailure: map[taskName]*Request{},
+		messages:  map[messageName]uint64{},
 	}
 	c.backend = m
 	c.rejectsChanges = true
@@ -121,6 +122,7 @@ type memory struct {
 
 	paused     map[string]bool
 	options    map[taskName]headers   // of the tasks whose handlers it has been given
+	onFailure  map[taskName]*Request  // the failure tasks of those tasks
 	messages   map[messageName]uint64 // the job that has got each
 	holds      memoryHolds
 	limits     map[string]memoryLimits
@@ -286,7 +288,8 @@ func (m *memory) addJob(job, replaced *memoryJob) {
 func (m *memory) newJob(r *Request) *memoryJob {
 	job := &memoryJob{
 		queue: r.Queue, task: r.Task, headers: r.headers, awaitedBatches: splitNames(r.Header(hdrAfter)),
-		onFailure: r.onFailure, memoryWorkflow: memoryWorkflow{messageIDs: map[string]bool{}},
+		onFailure:      cmp.Or(r.onFailure, m.onFailure[taskName{r.Queue, r.Task}]),
+		memoryWorkflow: memoryWorkflow{messageIDs: map[string]bool{}},
 		jobInfo: jobInfo{
 			Seq: uint64(len(m.jobs) + 1), ID: r.Header(hdrID), Tenant: r.Header(hdrTenant), Key: r.Header(hdrKey),
 			Priority: PriorityNormal, Published: m.now, Data: r.Args, Size: len(r.Args),

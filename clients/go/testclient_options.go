@@ -7,13 +7,14 @@ import (
 
 type taskName struct{ queue, task string }
 
-// declareOptions notes the options of the handlers' tasks, as a server does when a worker starts.
+// declareOptions notes the options and the failure tasks of the handlers' tasks, as a server does when a worker starts.
 func (m *memory) declareOptions(queues map[string]map[string]*Handler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for queue, handlers := range queues {
 		for task, handler := range handlers {
 			m.options[taskName{queue, task}] = handler.task.headers
+			m.onFailure[taskName{queue, task}] = handler.task.onFailure
 		}
 	}
 	for _, job := range m.open {
