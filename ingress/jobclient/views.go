@@ -17,7 +17,8 @@ func (c Client) NextJobs(ctx context.Context, queue, tenant string, limit int) (
 func (c Client) CountJobs(
 	ctx context.Context, queue string, labels jsapi.Labels, tenant string,
 ) (counts map[jsapi.JobState]uint64, ok bool, err error) {
-	page, err := c.ListJobs(ctx, queue, ForReading(jsapi.JobListRequest{View: jsapi.JobViewCounts, Labels: labels, Tenant: tenant}))
+	req := jsapi.JobListRequest{View: jsapi.JobViewCounts, Labels: labels, Tenant: tenant}
+	page, err := c.ListJobs(ctx, queue, ForReading(req))
 	return page.Counts, err == nil && !page.Partial, err
 }
 
