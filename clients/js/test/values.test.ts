@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import "../src/runtime/context.js";
-import { fromJson, toJson } from "../src/codec/json.js";
+import { copyAsJson, fromJson, toJson } from "../src/codec/json.js";
 import { parseDuration, toMillis, toRetention } from "../src/codec/options.js";
 import { Holdfast, PermanentError } from "../src/index.js";
 import { toLogEntry } from "../src/runtime/log.js";
@@ -19,6 +19,29 @@ function setUp(strict = false) {
   const queue = strict ? holdfast.queue("Q") : acceptChangedValues(holdfast, "Q");
   return { holdfast, logged, jobs: new TestClient(holdfast), queue };
 }
+
+test("a copy equals what a worker decodes, and other values are left to JSON", () => {
+  const plain = { list: [1.5, -0, null, { at: new Date(0) }], absent: undefined, text: "\ud800", 1: true, [Symbol()]: 1 };
+  const copy = copyAsJson(plain) as typeof plain;
+  assert.deepEqual(copy, fromJson(toJson(plain, ""), ""));
+  assert.notEqual(copy.list, plain.list);
+
+  const cycle: unknown[] = [];
+  cycle.push(cycle, cycle);
+  const primitives = [NaN, 2n ** 60n, Symbol(), () => {}, [undefined]];
+  const objects = [new Date(NaN), new Map(), new Error(), { toJSON: () => 1 }, { [Symbol.toStringTag]: "Map" }, cycle];
+  for (const value of [...primitives, ...objects, JSON.parse('{"__proto__":{}}')])
+    assert.equal(copyAsJson({ value: value as unknown }), undefined);
+});
+
+test("a big integer is found at every offset, also after a long run of digits", () => {
+  const big = -(2n ** 53n) - 1n;
+  for (let length = 0; length < 50; length++) {
+    for (const text of ["1".repeat(length), "x".repeat(length)])
+      assert.deepEqual(fromJson(`["${text}",${big}]`, ""), [text, big]);
+    assert.equal(fromJson(`${" ".repeat(length)}${-big}`, ""), -big);
+  }
+});
 
 test("durations have the spellings of the shared table", () => {
   const table = readFileSync("../../testenv/cases/durations.json", "utf8");

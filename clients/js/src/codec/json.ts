@@ -30,7 +30,6 @@ const BIG = `bigint${Math.random().toString(36).slice(2)}`;
 
 /** A `number` holds every integer with fewer digits. */
 const BIG_DIGITS = 16;
-const DIGITS = /\d+/y;
 
 /** Reports whether a `number` would change these digits of an integer. */
 const needsBigInt = (digits: string) => /^-?\d{16,}$/.test(digits) && String(Number(digits)) !== digits;
@@ -110,6 +109,31 @@ function isOrdinary(value: unknown): boolean {
   return !(Symbol.toStringTag in value);
 }
 
+/** `copyAsJson` leaves deeper values to JSON, which reports a cycle. */
+const MAX_COPY_DEPTH = 64;
+
+/** Returns what `parse` would read from the JSON of plain data, in half the time. For other values it returns nothing. */
+export function copyAsJson(value: unknown, depth = 0): unknown {
+  if (typeof value === "string" || typeof value === "boolean" || value === null) return value;
+  if (typeof value === "number") return Number.isFinite(value) ? value + 0 : undefined; // JSON has no -0.
+  if (typeof value !== "object" || depth === MAX_COPY_DEPTH) return undefined;
+  const object = value as Record<PropertyKey, unknown>;
+  if (object.toJSON !== undefined) return isOrdinary(value) ? (value as Date).toJSON() : undefined;
+  if (Array.isArray(value)) {
+    const items = new Array<unknown>(value.length);
+    for (let i = 0; i < items.length; i++) if ((items[i] = copyAsJson(value[i], depth + 1)) === undefined) return undefined;
+    return items;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype || object[Symbol.toStringTag]) return undefined;
+  const copy: Record<string, unknown> = {};
+  for (const key in object) {
+    const field = object[key];
+    if (field === undefined) continue;
+    if (key === "__proto__" || (copy[key] = copyAsJson(field, depth + 1)) === undefined) return undefined;
+  }
+  return copy;
+}
+
 export function stringify(value: unknown, inspect = rejectChanges): string {
   let text: string | undefined;
   try {
@@ -128,16 +152,13 @@ function isDigitAt(text: string, index: number): boolean {
   return code >= 48 && code <= 57;
 }
 
-/** Looks for a number with many digits. It samples the text at intervals that such a number cannot fit between. */
+/** Looks for a number with many digits. It reads backwards from where the next one could end, and so skips most of the text. */
 function mayHaveBigInts(text: string): boolean {
   for (let at = BIG_DIGITS - 1; at < text.length; at += BIG_DIGITS) {
-    if (!isDigitAt(text, at)) continue;
-    let start = at;
-    while (start > 0 && isDigitAt(text, start - 1)) start--;
-    DIGITS.lastIndex = at;
-    DIGITS.test(text);
-    at = DIGITS.lastIndex;
-    if (at - start >= BIG_DIGITS && /(?:^|[\s:,[])-?$/.test(text.slice(Math.max(start - 2, 0), start))) return true;
+    let before = at;
+    while (before > at - BIG_DIGITS && isDigitAt(text, before)) before--;
+    if (before > at - BIG_DIGITS) at = before;
+    else if (/(?:^|[\s:,[])-?$/.test(text.slice(Math.max(before - 1, 0), before + 1))) return true;
   }
   return false;
 }

@@ -51,10 +51,9 @@ export const fromBase64 = (base64 = "") =>
 export const fieldBound = (field: string) => 4 + 3 * field.length;
 
 export function encodeFields(fields: readonly string[]): Uint8Array {
-  const bound = fields.reduce((size, field) => size + fieldBound(field), 0);
-  const native = nodeBuffer?.allocUnsafe(bound);
-  const buffer = native ?? new Uint8Array(bound);
-  const view = new DataView(buffer.buffer, buffer.byteOffset, bound);
+  const buffer = new Uint8Array(fields.reduce((size, field) => size + 4 + byteLength(field), 0));
+  const native = nodeBuffer?.from(buffer.buffer);
+  const view = new DataView(buffer.buffer);
   const write = (field: string, at: number) =>
     native ? native.write(field, at) : encoder.encodeInto(field, buffer.subarray(at)).written;
   let end = 0;
@@ -63,7 +62,7 @@ export function encodeFields(fields: readonly string[]): Uint8Array {
     view.setUint32(end, length);
     end += 4 + length;
   }
-  return new Uint8Array(buffer.subarray(0, end));
+  return buffer;
 }
 
 export function decodeFields(data: Uint8Array): string[] {

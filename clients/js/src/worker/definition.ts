@@ -1,5 +1,5 @@
 // A task's options and handler.
-import { fromJson, type Schema, validate } from "../codec/json.js";
+import { copyAsJson, fromJson, type Schema, validate } from "../codec/json.js";
 import { type EnqueueOptions, type TaskOptions, toHeaders } from "../codec/options.js";
 import { Values } from "../codec/values.js";
 import { checkTaskName, type Headers, toBytes } from "../codec/wire.js";
@@ -93,10 +93,11 @@ export class Definition implements TaskDefinition {
     // A worker may still define such a task, for the jobs that are stored.
     if (this.#nameSize > MAX_NAME)
       throw invalid(`the task name has ${this.#nameSize} bytes; shorten it to at most ${MAX_NAME}`);
-    const payload = this.values.encodeInput(args, this.what, replayed);
+    const copy = this.schema && copyAsJson(args);
+    const payload = copy ? JSON.stringify(args) : this.values.encodeInput(args, this.what, replayed);
     const headers = toHeaders(options, this.queue.log.once, this.defaults, this.#encodeMessage);
     const draft = { queue: this.queue.name, task: this.name, args, headers, payload };
     // The schema checks what a worker will decode, in which a Date has become a string.
-    return this.schema ? validate(this.schema, fromJson(payload, this.what), this.what).then(() => draft) : draft;
+    return this.schema ? validate(this.schema, copy ?? fromJson(payload, this.what), this.what).then(() => draft) : draft;
   }
 }
