@@ -61,9 +61,9 @@ import { Holdfast } from "@holdfast-mq/client";
 const holdfast = new Holdfast();
 const queue = holdfast.queue("BUNDLES");
 const double = queue.task("double", (n) => 2 * n);
-queue.work();
-double.enqueue(21).then((job) => job.result()).then(async (n) => {
-  console.log(n, (await holdfast.health()).ok);
+double.enqueue(21).then(async (job) => {
+  queue.work();
+  console.log(await job.result(), (await holdfast.health()).ok);
   await holdfast.close();
   console.log((await holdfast.health()).ok);
 });

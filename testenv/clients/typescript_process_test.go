@@ -111,6 +111,27 @@ const error = await new Holdfast({ requestTimeout: "5s" }).queue(queue.name).cou
 console.log(error.includes("NATS_JS_DOMAIN"));
 `, "true\n"},
 
+	{"enqueues outlast a blocked event loop, and start no thread", `
+process.on("worker", () => console.log("thread"));
+const [connected, dialing] = ["a", "b"].map((name) => new Holdfast({ name, requestTimeout: "5s" }).queue(queue.name).task("t"));
+await connected.enqueue();
+const jobs = [connected.enqueue(), dialing.enqueue()];
+for (let i = 0; i < 20; i++) await null; // sends the first job, but reads no reply
+Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6000);
+console.log((await Promise.all(jobs)).map((job) => job.seq).join());
+`, "2,3\n"},
+
+	{"a worker's thread replaces the direct connection", `
+const sockets = [];
+(await import("node:diagnostics_channel")).subscribe("net.client.socket", ({ socket }) => sockets.push(socket));
+const result = (await queue.task("t", () => "done").enqueue()).result();
+await new Promise(setImmediate);
+queue.work();
+console.log(await result, sockets.length);
+while (!sockets[0].destroyed) await sleep(20);
+await holdfast.close();
+`, "done 1\n"},
+
 	{"each run has a fresh context", `
 const task = queue.task("t", (name) => {
   const found = user.getStore();

@@ -7,18 +7,20 @@ import { buildSync } from "esbuild";
 rmSync("dist", { recursive: true, force: true });
 execFileSync(execPath, ["node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json"], { stdio: "inherit" });
 
-// The thread's program becomes a string in an ordinary module, so it survives any bundler of the application.
+// The thread's program and the link become strings in an ordinary module, so they survive any bundler of the application.
 const node = { bundle: true, platform: "node", target: "node26" };
-const thread = buildSync({
+const embedding = {
   ...node,
-  entryPoints: ["src/worker/thread/main.ts"],
-  // socket.ts takes a class from the CommonJS build, and the thread must have only one copy of nats.js.
+  // socket.ts takes a class from the CommonJS build, and each program must have only one copy of nats.js.
   alias: { "@nats-io/transport-node": "./node_modules/@nats-io/transport-node/lib/mod.js" },
   minifyWhitespace: true,
   write: false,
   metafile: true,
-});
-writeFileSync("dist/worker/thread/source.js", `exports.source = ${JSON.stringify(thread.outputFiles[0].text)};\n`);
+};
+const thread = buildSync({ ...embedding, entryPoints: ["src/worker/thread/main.ts"] });
+const link = buildSync({ ...embedding, entryPoints: ["src/transport/link.ts"] });
+const quote = ({ outputFiles }) => JSON.stringify(outputFiles[0].text);
+writeFileSync("dist/worker/thread/source.js", `exports.source = ${quote(thread)};\nexports.linkSource = ${quote(link)};\n`);
 
 const inputs = Object.keys(thread.metafile.inputs);
 const embedded = new Set(inputs.flatMap((path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));

@@ -26,7 +26,11 @@ func passLargeBatch(t *testing.T, server string) {
 		p.work(object{"tasks": list{"echo"}, "concurrency": 400})
 		q.awaitDone(jobs)
 		p.tryEnqueue("echo", text(2<<20), nil).fails("invalid rejected")
-		equal(t, "connections", link.Accepted(), 1)
+		if l.name == "js" { // The worker's thread replaces the connection of the enqueues.
+			equal(t, "connections", link.Accepted(), 2)
+		} else {
+			equal(t, "connections", link.Accepted(), 1)
+		}
 	})
 }
 

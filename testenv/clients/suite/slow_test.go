@@ -99,9 +99,8 @@ func TestSlowLinkSteps(t *testing.T) {
 	together(t, libraries(), func(t *testing.T, l language) {
 		q, link := newQueue(t), slowLink(t)
 		q.holdfast("queue add", "--ack-wait", "6s")
-		p := q.launch(l, via(link))
-		p.enqueueMany("steps", jobs, object{"count": steps, "bytes": bytes}, object{"max_attempts": 1})
-		p.work(asWorkflow, object{"tasks": list{"steps"}, "concurrency": jobs})
+		q.launch(l).enqueueMany("steps", jobs, object{"count": steps, "bytes": bytes}, object{"max_attempts": 1})
+		q.launch(l, via(link)).work(asWorkflow, object{"tasks": list{"steps"}, "concurrency": jobs})
 		q.awaitDone(jobs)
 		requireEconomy(t, link, jobs*steps*bytes)
 	})

@@ -75,12 +75,15 @@ export class NatsLink implements Link {
   }
 
   async request(request: Request): Promise<Reply> {
+    let transit = 0;
     if (!this.#current) {
-      const start = performance.now();
-      await this.#ready(Math.min(request.timeout, 4000));
-      request = { ...request, limit: Math.max((request.limit ?? Infinity) - (performance.now() - start), 250) };
+      const [start, wait] = [performance.now(), Math.min(request.timeout, 4000)];
+      await this.#ready(wait);
+      const waited = performance.now() - start;
+      transit = Math.max(waited - wait, 0); // A blocked event loop has delayed the connection.
+      request = { ...request, limit: Math.max((request.limit ?? Infinity) - waited + transit, 250) };
     }
-    return this.#current?.flow.request(request) ?? { failure: "offline", detail: this.offline };
+    return this.#current?.flow.request(request) ?? { failure: "offline", detail: this.offline, transit };
   }
 
   async ping(timeout: number): Promise<boolean> {

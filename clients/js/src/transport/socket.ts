@@ -35,7 +35,7 @@ class SocketTransport extends NodeTransport {
   }
 
   override async dial({ hostname, port }: { hostname: string; port: number }): Promise<Socket> {
-    const socket = (this.#tcp = createConnection({ host: hostname, port, noDelay: true }));
+    const socket = (this.#tcp = createConnection({ host: hostname, port, noDelay: true }).unref());
     await once(socket, "connect");
     return socket;
   }

@@ -1,7 +1,7 @@
 // The application's end of the connection thread.
 //
-// The whole NATS connection lives in that thread. It therefore answers pings, takes deliveries and renews leases while
-// a handler blocks the event loop, and it can be left open without keeping the process alive.
+// The first worker starts that thread, which then has the NATS connection. It answers pings, takes deliveries and renews
+// leases while a handler blocks the event loop. Until then, requests use a direct link in the application's thread.
 import type { Worker } from "node:worker_threads";
 import { LEASE_LOST } from "../../codec/wire.js";
 import { closed, HoldfastError } from "../../errors.js";
@@ -9,6 +9,7 @@ import { timers } from "../../runtime/globals.js";
 import { platform } from "../../runtime/platform.js";
 import { FIRST_MESSAGE_SIZE } from "../../transport/flow.js";
 import { abortable, type Reply, type Request } from "../../transport/transport.js";
+import { DirectLink } from "./direct.js";
 import type { Ask, Call, ConsumerConfig, ConsumerEvent, FromThread, Notice, ThreadData } from "./protocol.js";
 import { source } from "./source.js";
 
@@ -21,6 +22,7 @@ export class Thread {
   readonly #calls = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void; client?: object }>();
   readonly #listeners = new Map<number, (event: ConsumerEvent) => void>();
   #thread: Promise<Worker> | undefined;
+  #direct: DirectLink | undefined;
   #lastId = 0;
   #closed = false;
 
@@ -70,7 +72,7 @@ export class Thread {
     this.#closed = true;
     timers.clearTimeout(this.#idleTimer);
     this.#idleTimer = undefined;
-    await closing;
+    await Promise.all([closing, this.#direct?.close()]);
     await (await this.#thread)?.terminate();
   }
 
@@ -79,18 +81,41 @@ export class Thread {
     if (this.#closed) throw closed();
     const id = ++this.#lastId;
     const answer = new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject, client }));
+    try {
+      this.#send(id, call);
+      return (await abortable(answer, signal)) as T;
+    } finally {
+      this.#calls.delete(id);
+      this.#direct?.end(id);
+      this.#closeUnusedLink();
+      this.#noteActivity();
+      this.#releaseProcess();
+    }
+  }
+
+  #send(id: number, call: Call): void {
+    if (!this.#thread && (call.op === "request" || call.op === "problem")) {
+      const direct = (this.#direct ??= new DirectLink(this.data));
+      return void direct.begin(id, call).then(
+        (value) => {
+          ({ messageSize: this.messageSize, maxPayload: this.maxPayload } = direct.link);
+          this.#receive({ op: "return", id, value });
+        },
+        ({ code, message }: HoldfastError) => this.#receive({ op: "throw", id, code, message }),
+      );
+    }
     this.#thread ??= Promise.try(() => this.#start());
+    this.#closeUnusedLink();
     this.#use((thread) => {
       thread.ref();
       thread.postMessage({ op: "call", id, call });
     });
-    try {
-      return (await abortable(answer, signal)) as T;
-    } finally {
-      this.#calls.delete(id);
-      this.#noteActivity();
-      this.#releaseProcess();
-    }
+  }
+
+  #closeUnusedLink(): void {
+    if (!this.#thread || !this.#direct?.idle) return;
+    void this.#direct.close();
+    this.#direct = undefined;
   }
 
   /** Lets the process end unless a call is open. Each worker has one, which does not count while the thread is idle. */
