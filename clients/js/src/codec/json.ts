@@ -109,27 +109,24 @@ function isOrdinary(value: unknown): boolean {
   return !(Symbol.toStringTag in value);
 }
 
-/** `copyAsJson` leaves deeper values to JSON, which reports a cycle. */
-const MAX_COPY_DEPTH = 64;
-
 /** Returns what `parse` would read from the JSON of plain data, in half the time. For other values it returns nothing. */
-export function copyAsJson(value: unknown, depth = 0): unknown {
+export function copyAsJson(value: unknown, levels = 64): unknown {
   if (typeof value === "string" || typeof value === "boolean" || value === null) return value;
   if (typeof value === "number") return Number.isFinite(value) ? value + 0 : undefined; // JSON has no -0.
-  if (typeof value !== "object" || depth === MAX_COPY_DEPTH) return undefined;
+  if (typeof value !== "object" || levels === 0) return undefined; // JSON reports a cycle.
   const object = value as Record<PropertyKey, unknown>;
   if (object.toJSON !== undefined) return isOrdinary(value) ? (value as Date).toJSON() : undefined;
   if (Array.isArray(value)) {
-    const items = new Array<unknown>(value.length);
-    for (let i = 0; i < items.length; i++) if ((items[i] = copyAsJson(value[i], depth + 1)) === undefined) return undefined;
-    return items;
+    const list = new Array<unknown>(value.length);
+    for (let i = 0; i < list.length; i++) if ((list[i] = copyAsJson(value[i], levels - 1)) === undefined) return undefined;
+    return list;
   }
   if (Object.getPrototypeOf(value) !== Object.prototype || object[Symbol.toStringTag]) return undefined;
   const copy: Record<string, unknown> = {};
   for (const key in object) {
     const field = object[key];
     if (field === undefined) continue;
-    if (key === "__proto__" || (copy[key] = copyAsJson(field, depth + 1)) === undefined) return undefined;
+    if (key === "__proto__" || (copy[key] = copyAsJson(field, levels - 1)) === undefined) return undefined;
   }
   return copy;
 }

@@ -79,9 +79,8 @@ export class NatsLink implements Link {
     if (!this.#current) {
       const [start, wait] = [performance.now(), Math.min(request.timeout, 4000)];
       await this.#ready(wait);
-      const waited = performance.now() - start;
-      transit = Math.max(waited - wait, 0); // A blocked event loop has delayed the connection.
-      request = { ...request, limit: Math.max((request.limit ?? Infinity) - waited + transit, 250) };
+      transit = Math.max(performance.now() - start - wait, 0); // A blocked event loop has delayed the connection.
+      request = { ...request, limit: Math.max((request.limit ?? Infinity) - (performance.now() - start - transit), 250) };
     }
     return this.#current?.flow.request(request) ?? { failure: "offline", detail: this.offline, transit };
   }

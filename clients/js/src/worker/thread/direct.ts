@@ -15,36 +15,25 @@ const globals = {
   ...{ clearTimeout, clearInterval, setImmediate, performance, TextEncoder, TextDecoder },
 };
 
-/** Like a thread, each link has its own nats.js and its own variables, and runs outside Jest's sandbox. */
-function openLink({ options, env }: ThreadData): NatsLink {
-  const module = { exports: {} as { NatsLink: typeof NatsLink } };
-  const globalThis = { ...globals, crypto: process.getBuiltinModule("node:crypto"), process: { env } };
-  const scope = { ...globals, globalThis, module, require: (name: string) => process.getBuiltinModule(name) };
-  const load = process
-    .getBuiltinModule("node:vm")
-    .compileFunction(linkSource, Object.keys(scope), { filename: "holdfast-link" });
-  Reflect.apply(load, undefined, Object.values(scope));
-  return new module.exports.NatsLink(options);
-}
-
 export class DirectLink {
-  /** The IDs of the calls that have a caller. */
-  readonly #calls = new Set<number>();
-  /** Keeps the process alive while there are such calls. A shutdown waits for it as for a thread. */
+  readonly openCalls = new Set<number>();
+  /** Keeps the process alive while a call is open. A shutdown waits for it as for a thread. */
   readonly #port = new (process.getBuiltinModule("node:worker_threads").MessageChannel)().port1;
   readonly link: NatsLink;
 
-  constructor(data: ThreadData) {
-    this.link = openLink(data);
-  }
-
-  get idle(): boolean {
-    return this.#calls.size === 0;
+  /** Like a thread, each link has its own nats.js and its own variables, and runs outside Jest's sandbox. */
+  constructor({ options, env }: ThreadData) {
+    const module = { exports: {} as { NatsLink: typeof NatsLink } };
+    const realm = { ...globals, crypto: process.getBuiltinModule("node:crypto"), process: { env } };
+    const scope = { ...globals, globalThis: realm, module, require: (name: string) => process.getBuiltinModule(name) };
+    const load = process.getBuiltinModule("node:vm").compileFunction(linkSource, Object.keys(scope));
+    Reflect.apply(load, undefined, Object.values(scope));
+    this.link = new module.exports.NatsLink(options);
   }
 
   /** The connection outlives the call that opens it, so it must not get that call's context. */
   begin(id: number, call: Extract<Call, { op: "request" | "problem" }>): Promise<unknown> {
-    this.#calls.add(id);
+    this.openCalls.add(id);
     this.#port.ref();
     if (call.op === "problem") return platform.inFreshContext!(() => this.link.problem());
     const { buffer, byteOffset, length } = call.request.data;
@@ -53,11 +42,11 @@ export class DirectLink {
   }
 
   end(id: number): void {
-    if (this.#calls.delete(id) && this.idle) this.#port.unref();
+    if (this.openCalls.delete(id) && this.openCalls.size === 0) this.#port.unref();
   }
 
   close(): Promise<void> {
-    this.#calls.clear();
+    this.openCalls.clear();
     this.#port.ref();
     return this.link.close().finally(() => this.#port.close());
   }

@@ -113,7 +113,7 @@ export class Thread {
   }
 
   #closeUnusedLink(): void {
-    if (!this.#thread || !this.#direct?.idle) return;
+    if (!this.#thread || this.#direct?.openCalls.size !== 0) return;
     void this.#direct.close();
     this.#direct = undefined;
   }

@@ -1,4 +1,3 @@
-/** The program of main.ts with nats.js, which scripts/build.mjs generates. */
+/** The programs of main.ts and transport/link.ts with nats.js, which scripts/build.mjs generates. */
 export const source: string;
-/** The same for transport/link.ts, as a CommonJS module. */
 export const linkSource: string;
