@@ -118,7 +118,7 @@ func TestShortcutsDecodeAsEncodingJSONDoes(t *testing.T) {
 	}
 	type order struct {
 		Count, COUNT int
-		Tags         []string `json:",string"`
+		Tags         []string
 	}
 	for _, text := range []string{
 		`{"Count":1}`, `{"count":1}`, `{"Count":"x","COUNT":2}`, `{"Count":1,"Count":2}`, `{"Count":1,`, `{"Tags":["\ud800"]}`,
