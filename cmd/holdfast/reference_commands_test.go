@@ -56,7 +56,7 @@ func TestReferenceCommands(t *testing.T) {
 
 type commandSections struct {
 	text     strings.Builder
-	firstUse map[string]string // from a table of flags to a link to the first command that has it
+	firstUse map[string]string // from a flag's row, or a group of them, to a link to the first command that has it
 }
 
 func (s *commandSections) addUsage(command *kong.Node) {
@@ -80,39 +80,73 @@ func (s *commandSections) addUsage(command *kong.Node) {
 	}
 }
 
-// addFlags writes a table for each group of flags. A long group that several commands share is written once.
+// addFlags writes the flags of a command by group. A group that an earlier command has too becomes a link to that command.
 func (s *commandSections) addFlags(command *kong.Node) {
-	titles, tables := []string{""}, map[string]string{}
+	titles, groups := []string{""}, map[string][]*kong.Flag{}
 	for _, f := range slices.Concat(command.AllFlags(false)...) {
 		if f.Name == "help" {
 			continue
 		}
-		var title, variables string
+		var title string
 		if f.Group != nil {
 			title = f.Group.Title
 		}
 		if !slices.Contains(titles, title) {
 			titles = append(titles, title)
 		}
-		if len(f.Envs) > 0 {
-			variables = " Variable: " + codeSpan(f.Envs...) + "."
-		}
-		tables[title] += flagRow(f, variables)
+		groups[title] = append(groups[title], f)
 	}
 	for _, title := range titles {
-		rows := tables[title]
-		if link := s.firstUse[rows]; link != "" && strings.Count(rows, "\n") > 10 {
-			fmt.Fprintf(&s.text, "\n**%s:** the same flags as for %s.\n", title, link)
-			continue
-		}
 		if title != "" {
-			s.firstUse[rows] = commandLink(command)
+			group := title
+			for _, f := range groups[title] {
+				group += commandFlagRow(f)
+			}
+			if link := s.firstUse[group]; link != "" {
+				fmt.Fprintf(&s.text, "\n**%s:** as for %s.\n", title, link)
+				continue
+			}
+			s.firstUse[group] = commandLink(command)
 			fmt.Fprintf(&s.text, "\n**%s**\n", title)
 		}
-		if rows != "" {
-			fmt.Fprintf(&s.text, "\n%s%s", markdownHead("Flag", "Default", "Meaning"), rows)
-		}
+		s.addGroup(command, groups[title])
 	}
+}
+
+// addGroup writes a table of the flags that are new. It only names the others, with a link to the command that has their row.
+func (s *commandSections) addGroup(command *kong.Node, flags []*kong.Flag) {
+	var rows strings.Builder
+	var links []string
+	repeated := map[string][]string{}
+	for _, f := range flags {
+		row := commandFlagRow(f)
+		link := s.firstUse[row]
+		if link == "" {
+			s.firstUse[row] = commandLink(command)
+			rows.WriteString(row)
+			continue
+		}
+		if repeated[link] == nil {
+			links = append(links, link)
+		}
+		repeated[link] = append(repeated[link], "--"+f.Name)
+	}
+	if rows.Len() > 0 {
+		fmt.Fprintf(&s.text, "\n%s%s", markdownHead("Flag", "Default", "Meaning"), rows.String())
+	}
+	if len(links) > 0 {
+		s.text.WriteString("\n")
+	}
+	for _, link := range links {
+		fmt.Fprintf(&s.text, "As for %s: %s.\n", link, codeSpan(repeated[link]...))
+	}
+}
+
+func commandFlagRow(f *kong.Flag) string {
+	if len(f.Envs) == 0 {
+		return flagRow(f, "")
+	}
+	return flagRow(f, " Variable: "+codeSpan(f.Envs...)+".")
 }
 
 func flagRow(f *kong.Flag, note string) string {
