@@ -210,8 +210,8 @@ def test_pnpm_needs_only_the_tarball_of_its_platform(project: Project, stand_ins
     assert project.run("pnpm", "exec", "holdfast") in pack.PLATFORMS
 
 
-def manual_commands(heading: str) -> str:
-    page = (CHECKOUT / "docs/operations/install.md").read_text()
+def manual_commands(heading: str, name: str = "reference/packages.md") -> str:
+    page = (CHECKOUT / "docs" / name).read_text()
     return page.split(f"# {heading}\n")[1].split("```sh\n")[1].split("```")[0]
 
 
@@ -245,7 +245,7 @@ def test_yarn_runs_the_server_and_passes_on_a_signal(project: Project, empty_reg
 
 def test_pnpm_installs_the_library_from_git(project: Project) -> None:
     commit = project.run("git", "-C", CHECKOUT, "rev-parse", "HEAD")
-    _pip, _, commands = manual_commands("From source").partition("\n")
+    _pip, _, commands = manual_commands("Libraries from git").partition("\n")
     project.env["npm_config_ignore_scripts"] = "false"
     project.run("sh", "-ec", commands.replace("REPOSITORY", CHECKOUT.as_uri()).replace("COMMIT", commit))
     assert project.run("node", "-p", 'typeof require("@holdfast-mq/client").Holdfast') == "function"
@@ -253,7 +253,7 @@ def test_pnpm_installs_the_library_from_git(project: Project) -> None:
 
 def test_the_libraries_install_alone_for_windows(project: Project) -> None:
     (project.dir / "dist").symlink_to(DIST)
-    pip, npm = manual_commands("On Windows").replace("VERSION", "*").splitlines()
+    pip, npm = manual_commands("On Windows", "operations/install.md").replace("VERSION", "*").splitlines()
     project.run("sh", "-c", f'"$0" -m {pip} --platform=win_amd64 --only-binary=:all: --target=lib', sys.executable)
     project.run("sh", "-c", f"{npm} --os=win32")
     assert (project.dir / "lib/holdfast_mq").is_dir()

@@ -1,4 +1,4 @@
-# Three nodes on one Docker host. Setup: docs/operations/install.md, "Docker Compose".
+# Three nodes on one Docker host. Setup: docs/operations/docker.md, "Three nodes".
 name: holdfast
 
 x-node: &node

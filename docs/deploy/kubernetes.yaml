@@ -1,4 +1,4 @@
-# Generated from the Helm chart by `make manifest`. Setup: docs/operations/kubernetes.md, "Without Helm".
+# Generated from the Helm chart by `make manifest`. Setup: docs/reference/helm.md, "Without Helm".
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

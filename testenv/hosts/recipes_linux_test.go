@@ -97,14 +97,14 @@ func (k *rehearsal) image() recipe {
 	out := k.shell(`docker() {
 		if [[ $2 == --rm ]]; then "${@:3}"; return; fi
 		for (( ; $#; )); do [[ $1 != -e ]] || echo "$2=${!2}"; shift; done
-	}` + "\n" + k.block("install.md", "Docker") + `printenv NATS_TOKEN HOLDFAST_ADMIN_TOKEN`)
+	}` + "\n" + k.block("docker.md", "One node") + `printenv NATS_TOKEN HOLDFAST_ADMIN_TOKEN`)
 	env, tokens := out[:len(out)-2], out[len(out)-2:]
 	env = append(variables(k.read(deployDir+"/Dockerfile")), env...)
 	return recipe{nodes: []launch{{[]string{"serve"}, env}}, client: tokens[0], admin: tokens[1]}
 }
 
 func (k *rehearsal) compose() recipe {
-	tokens := k.shell("mkdir -p docs/deploy; docker() { :; }\n" + k.block("install.md", "Docker Compose") +
+	tokens := k.shell("mkdir -p docs/deploy; docker() { :; }\n" + k.block("docker.md", "Three nodes") +
 		`printenv NATS_TOKEN; . ./.env; echo "$HOLDFAST_ADMIN_TOKEN"`)
 	var file struct {
 		Services map[string]struct {

@@ -32,8 +32,8 @@ type loan struct {
 // finishing, so a quota that rejected every save would stay full for ever.
 //
 // A small write borrows its bytes from a reserve; the borrowed bytes are the job's loan. If a save is too large for its
-// reserve, the job needs the permit, which admits all its saves. Only one job has the permit at a time, and the manual calls
-// it the turn. A job returns its loan and the permit when it is done.
+// reserve, the job needs the permit, which admits all its saves. Only one job has the permit at a time.
+// A job returns its loan and the permit when it is done.
 //
 // A job may instead sleep, die, or wait for a job that the quota blocks, and then returns nothing. The overdraft therefore
 // works in rounds. A new round, with full reserves and a free permit, begins once the growth of the current round is repaid:

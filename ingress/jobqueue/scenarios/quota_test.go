@@ -88,7 +88,7 @@ func TestEachKindOfSavedStateFillsAQuota(t *testing.T) {
 	}
 }
 
-// The bounds of docs/operations/quotas.md.
+// The bounds of docs/reference/quotas.md.
 const (
 	reserve      = 512 << 10
 	bytesPerHour = 4 << 10 * 3600

@@ -8,4 +8,6 @@
 //   - It closes a connection that stays, because stock clients ignore the notice. It does so once per client and outage,
 //     and only if the operator asks for it: a client that does not reconnect would not recover when the outage ends, and
 //     the protocol does not reveal whether a client reconnects.
+//
+// A returning client is recognized by its address, user, name and library.
 package cutoff
