@@ -20,6 +20,7 @@ const typeScriptExamples = "../../docs/examples/typescript"
 
 func TestTypeScriptTutorialQuotesItsExamples(t *testing.T) {
 	quotesExamples(t, "typescript.md", typeScriptExamples)
+	quotesExamples(t, "../reference/typescript.md", typeScriptExamples)
 	quotesExamples(t, "output.md", filepath.Dir(typeScriptExamples))
 	quotesExamples(t, "testing.md", typeScriptExamples)
 }
