@@ -16,6 +16,32 @@ import (
 // firstJob matches the name of a tutorial's first program, its language, its content, and the command that runs it.
 var firstJob = regexp.MustCompile("(?s)`(hello\\.\\w+)`[^\n]*\n\n```(\\w+)\n(.*?)```\n\n```sh\n(.*?)```")
 
+// The README's first job runs as printed, in a directory that has only the built command. The test's node stands in for
+// `make run`, and `make test` is left to its own stage.
+func TestReadmeFirstScreen(t *testing.T) {
+	t.Parallel()
+	commands, startsNode := strings.CutPrefix(commandsOf(t, "README.md", "Run it"), "make run\n")
+	commands, runsTests := strings.CutSuffix(commands, "make test\n")
+	if !startsNode || !runsTests {
+		t.Fatalf("the README's first job is not between make run and make test:\n%s", commands)
+	}
+	inEachShell(t, func(t *testing.T, shellFormat string) {
+		c := startCluster(t, 1)
+		script := "ln -s \"$BIN\" bin\n" + fmt.Sprintf(shellFormat, commands)
+		checkOrder(t, c.runScript(t, script, "BIN="+c.bin), "HELLO")
+	})
+}
+
+// inEachShell runs a test for bash and for zsh, with a format that passes commands to that shell.
+func inEachShell(t *testing.T, run func(t *testing.T, shellFormat string)) {
+	t.Helper()
+	t.Run("bash", func(t *testing.T) { run(t, "%s") })
+	// Only an interactive zsh reads the commands as it reads pasted ones.
+	t.Run("zsh", func(t *testing.T) {
+		run(t, "PS1= PS2= zsh -f -i -e -s +m +Z +o bgnice <<'PASTE'\n{\n%s} </dev/null\nPASTE")
+	})
+}
+
 // Each tutorial's first job runs by the tutorial's commands, beside a checkout that has the libraries' packages.
 // `make first-job` tests those of the server. The middleware guide's program then takes the place of the first job.
 func TestReadmeFirstJob(t *testing.T) {
@@ -72,24 +98,21 @@ func middlewareBlock(t *testing.T, language string) string {
 	return blocks[0][1]
 }
 
-// The README's cluster starts, takes a publish at each ack level, grows by a node, and survives the death of its leader.
+// The local cluster starts, takes the README's publish at each ack level, grows by a node, and survives the death of its
+// leader.
 func TestReadmeCluster(t *testing.T) {
 	t.Parallel()
-	t.Run("bash", func(t *testing.T) { runReadmeCluster(t, "%s") })
-	// Only an interactive zsh reads the commands as it reads pasted ones.
-	t.Run("zsh", func(t *testing.T) {
-		runReadmeCluster(t, "PS1= PS2= zsh -f -i -e -s +m +Z +o bgnice <<'PASTE'\n{\n%s} </dev/null\nPASTE")
-	})
+	inEachShell(t, runReadmeCluster)
 }
 
 func runReadmeCluster(t *testing.T, shellFormat string) {
-	start, rest, found := strings.Cut(commandsOf(t, "README.md", "A cluster"), "start 4\n")
+	start, rest, found := strings.Cut(commandsOf(t, "docs/operations/local-cluster.md", ""), "start 4\n")
 	if !found {
-		t.Fatal("the README starts no fourth node")
+		t.Fatal("the page starts no fourth node")
 	}
 	script := start + commandsOf(t, "README.md", "Publish and consume") + "start 4\n" + rest
 
-	// Each port of the README becomes an index into an array of free ports.
+	// Each port of the page becomes an index into an array of free ports.
 	prefixes := []string{"423", "623", "723", "733", "823"}
 	script = regexp.MustCompile(`\b(`+strings.Join(prefixes, "|")+`)(\d|\$1)`).ReplaceAllString(script, "$${port[$0]}")
 	var assignments strings.Builder
