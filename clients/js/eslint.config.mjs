@@ -17,7 +17,7 @@ const ENTRY_POINTS = "(ai|index|node|otel|testing)\\.js$";
 function forbidImports(files, parent, folders) {
   const targets = [ENTRY_POINTS, ...folders.map((folder) => `${folder}/`)].join("|");
   const regex = `^@holdfast-mq/client|^(${parent})+(${targets})`;
-  const message = "Import only from lower layers; see the map in README.md.";
+  const message = "Import only from lower layers; see the map in src/README.md.";
   return { files: [files], rules: { "no-restricted-imports": ["error", { patterns: [{ regex, message }] }] } };
 }
 
