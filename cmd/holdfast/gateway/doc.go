@@ -3,4 +3,7 @@
 //
 // An exchange is one request. It is routed (route.go), admitted (limits.go) and authorized (access.go), and then served
 // through its login's session of package natspool. docs/reference/http.md and openapi.yaml describe the API.
+//
+// Event streams take turns to read stored output. The link or login with the fewest turns in progress comes first, and the
+// newest stream gets every other turn. Streams that nobody reads therefore hardly delay a new reader.
 package gateway
