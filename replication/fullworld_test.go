@@ -201,7 +201,7 @@ func (f *fullWorld) publish(value string) {
 	}
 }
 
-// fell ends a node that cannot go on, for a reason that docs/operations/recovery.md names.
+// fell ends a node that cannot go on, for a reason that docs/reference/repairs.md names.
 func (f *fullWorld) fell(n *node) {
 	f.t.Helper()
 	err := <-n.fatal

@@ -13,5 +13,5 @@
 // The first SIGTERM or SIGINT stops a node gracefully: its vote and leaderships move, and every publish gets a reply.
 // A second signal exits immediately, or, if the node is waiting for its copies to be replaced, ends only that wait.
 // A node reloads the cluster secret, the admin tokens, certificates and --nats-config when they change, and on SIGHUP.
-// docs/operations/recovery.md lists the exit codes.
+// docs/reference/repairs.md lists the exit codes.
 package main
