@@ -7,7 +7,7 @@
 //	raftlogger  adapts Raft's log lines
 //	planted     switches for injected bugs
 //
-// docs/contributing/failure-handling.md explains the repair of corrupt replicas and the workarounds for Raft.
+// Package transport lists the workarounds for Raft's bugs.
 //
 // # Types
 //
@@ -110,10 +110,30 @@
 //
 //	DAMAGED, JSON  version 1, group, server, file, reason, found (RFC 3339)
 //
+// A corrupt replica is replaced in four steps:
+//
+//  1. The transport stops serving the group, so nothing derived from corrupt data leaves the node.
+//  2. The DAMAGED marker is made durable, and Raft stops. A restart that finds the marker opens no other file of the
+//     replica.
+//  3. The node waits until the group's leader confirms, under its lease, that a majority is healthy without it.
+//  4. The files are quarantined, the marker last. An empty replica with a new incarnation joins in their place.
+//
+// A healthy replica that was removed while another process had its node ID is replaced in the same way, because it may
+// not know the votes of its server ID. identity_repair.go does this for all groups when NODE is corrupt.
+//
+// # Lost quorum
+//
+// The survivor of holdfast cluster recover records the old replicas in NODE, rejects them, and tries to reach them every
+// minute. With --group it instead raises its term to the next multiple of 2^32, and an older replica that sees such a
+// term quarantines itself (generation.go). A partitioned majority of the old group keeps serving until it reaches group 0
+// again.
+//
 // # Unconfirmed tails
 //
 // Corruption of a log's last, unsealed batch looks like a torn write, and a voter that was down has no marks to expose
-// it. A replica that finds its log unsealed therefore restricts its votes (see transport) until it has caught up with a
+// it. A log is sealed at shutdown, and after 50 ms without a write.
+//
+// A replica that finds its log unsealed therefore restricts its votes (see transport) until it has caught up with a
 // leader or has committed an entry as the leader. Its log stays unsealed until then, so this survives a restart. After
 // Config.RecoveryWait without a leader it votes as usual, and reports the result in Group.ForcedElection.
 //
@@ -129,7 +149,8 @@
 // A replica is deleted only if its leader confirms, under its lease and after a barrier, that the node is in no
 // configuration, or if the group has no row after this node has caught up with the metadata leader. A directory that NODE
 // does not list is opened again and goes through the same checks, so every step can be interrupted. A listed replica that
-// is missing is corrupt.
+// is missing is corrupt. Nothing is deleted during a restore. With more than four replicas, an idle leader sends its
+// commit index every 500 ms instead of 50 ms.
 //
 // # Directory
 //

@@ -398,7 +398,7 @@ func TestMembers(t *testing.T) {
 				c.host().ClusterID() == a.host().ClusterID()
 		})
 		// hashicorp/raft refuses its vote to a replica that is no voter in the own, older
-		// configuration, however much of the log that one has: see docs/contributing/failure-handling.md.
+		// configuration, however much of the log that one has: see transport/doc.go.
 		w.eventually("the configuration everywhere", func() bool {
 			return b.group().Status().Configured == g.Status().Configured &&
 				c.group().Status().Configured == g.Status().Configured

@@ -1,6 +1,6 @@
 // Package transport carries the traffic of all Raft groups, and calls between nodes, on one port. It replaces the
 // transport of hashicorp/raft, because some of that library's bugs can only be avoided here;
-// docs/contributing/failure-handling.md lists them. A GroupTransport belongs to one Raft instance: to restart the instance,
+// a section below lists them. A GroupTransport belongs to one Raft instance: to restart the instance,
 // close it and open another.
 //
 // # The path of an append
@@ -63,6 +63,35 @@
 //     without progress. Every read and write has a deadline, and every connection is pinged. If a connection closes
 //     during the vote request of a leadership transfer, the request is repeated once, within the same deadline.
 //   - Limits. Config bounds every queue, frame, window and number of connections. Any excess gets an error reply.
+//
+// # Workarounds for Raft
+//
+// These are for hashicorp/raft v1.8.0, and the numbers refer to its issue tracker. The owner and its log store apply some
+// of them.
+//
+//   - Heartbeats handled beside the main loop let replicas diverge (695), so the transport passes them through Consumer.
+//   - With pipelining, one rejection can leave a follower without entries forever (612), so only one append and one
+//     heartbeat are in flight.
+//   - A leader with a hung disk keeps sending heartbeats (503), so the transport stops them.
+//   - A follower commits its own entries beyond those that an append covers, so the transport limits the commit index
+//     (commitOf).
+//   - A candidate that receives a snapshot remembers that leader forever, so the transport follows each snapshot with a
+//     heartbeat from its sender.
+//   - An install over a log that reaches the snapshot deletes later, possibly acknowledged entries, and leaves the last
+//     index wrong (697). The log store keeps those entries, and the instance is restarted.
+//   - A transfer to a peer that stops replying can reject every proposal forever (696), so the instance is restarted.
+//   - A follower looks for an append's previous entry only in its log, so the snapshot's own entry stays there. After an
+//     install, the instance is restarted.
+//   - A bootstrap that crashes between storing term 1 and the configuration refuses to run again, so the log store
+//     reports no term while the log is empty in term 1.
+//   - Shutdown leaves futures unanswered, so releaseOn ends their waits.
+//   - Raft panics if it cannot read an entry or store its term, so the log store takes the replica out of service or
+//     stops the node.
+//   - Raft reads entries by count, hence logstore.Lazy.
+//
+// One limit remains: a replica does not vote for a server outside its own latest configuration. If only the leader and a
+// new voter have that configuration and the leader fails, no election succeeds until it returns. A change is therefore
+// complete only when every voter has it.
 //
 // # Wire format, version 1
 //

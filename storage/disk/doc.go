@@ -25,4 +25,17 @@
 //
 // Pebble retries a failed flush immediately and forever, so FS delays a new table until RetryAfter has passed since a
 // failed one.
+//
+// # How space is reclaimed
+//
+// A busy group keeps 256 to 384 MiB of log, so that a node that was briefly away needs no snapshot. On a disk below 3 GiB
+// per group, it keeps 64 to 96 MiB. It keeps more for an archiver that is behind. Deleted messages free their space as
+// Pebble compacts, and sooner in three cases:
+//
+//   - A group whose log has grown by less than 1 MiB/s for 30 s compacts the tables that are more than half empty. With
+//     less than 64 MiB of state, it also shrinks its log to 16 MiB or 64 entries, in segment files of 64 MiB (16 MiB on a
+//     small disk).
+//   - With less than 512 MiB above the reserve, every group compacts those tables every 2 s, so that histories give way
+//     before publishes are rejected.
+//   - When space is low, every group does both every 10 s.
 package disk

@@ -11,4 +11,9 @@
 //
 // An inbox is forgotten Grace after its subscriber has gone, or after no request has named it for Pull.Keep. A Registry
 // holds at most Max inboxes. It has no clock and no goroutine of its own.
+//
+// A node remembers 131,072 inboxes of up to 512 bytes per group, for an hour after their last pull, and the last 32 pulls
+// of a coalescing worker. A node that has just restarted may not know a stream's group yet. It then keeps up to 8,192
+// inboxes until its directory is current, and a new leader keeps asking it for up to 30 s. Other workers resume at their
+// own timeout, 30 s by default.
 package inboxes
