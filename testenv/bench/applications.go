@@ -173,7 +173,8 @@ func (r *applicationsRun) measure(
 	script, libraries := filepath.Join(r.c.Root, "testenv", "clients", "appbench"), filepath.Join(r.c.Root, "clients")
 	binary := r.launcher.bin.holdfast
 	if k == earlier {
-		k, libraries, binary = holdfast, filepath.Join(r.c.Baseline, "clients"), filepath.Join(r.c.Baseline, "bin", "holdfast")
+		k, libraries = holdfast, filepath.Join(r.c.Baseline, "clients")
+		binary = filepath.Join(r.c.Baseline, "bin", "holdfast")
 	}
 	command := []string{"env", "PYTHONPATH=" + filepath.Join(libraries, "python", "src"), r.c.Python, script + ".py"}
 	if row.language != python {

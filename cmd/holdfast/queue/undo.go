@@ -64,7 +64,11 @@ func (u *undoCmd) list(w io.Writer, c *client, removals []jsapi.JobRemoval) {
 func nameOf(r *jsapi.JobRemoval) string {
 	words, s := []string{r.Action}, orZero(r.Selection)
 	fields := [][2]string{
-		{"state", string(s.State)}, {"task", s.Task}, {"filter", s.Filter}, {"tenant", s.Tenant}, {"key", s.Key},
+		{"state", string(s.State)},
+		{"task", s.Task},
+		{"filter", s.Filter},
+		{"tenant", s.Tenant},
+		{"key", s.Key},
 		{"labels", strings.Join(r.LabelNames, " ")},
 	}
 	for _, field := range fields {
