@@ -15,7 +15,7 @@ import (
 
 // agentsConfig is the command line of the agent benchmark.
 type agentsConfig struct {
-	reportConfig
+	resumableConfig
 
 	Python   string `required:"" placeholder:"FILE" help:"A Python with the packages of requirements.txt."`
 	Only     string `placeholder:"REGEXP" help:"Only the rows with a matching title."`
@@ -79,15 +79,25 @@ func measureAgents(ctx context.Context, c *agentsConfig, out, log io.Writer) err
 		return errors.New("--only must match a row, and --rounds must be positive")
 	}
 	to := section{"<!-- bench-agents: begin (replaced by make bench-agents; do not edit) -->", "<!-- bench-agents: end -->"}
-	return runReport(ctx, &c.reportConfig, to, out, func(l *launcher, dir string) (string, error) {
+	return runResumable(ctx, &c.resumableConfig, to, out, func(l *launcher, dir string, saved *savedRuns) (string, error) {
 		l.bin.holdfast = cmp.Or(c.Holdfast, l.bin.holdfast)
 		r := &agentsRun{c: c, launcher: l, rows: rows, log: log}
 		systems := []kind{holdfast, unstreamed, dbos, plainAgent}
 		for round := range c.Rounds {
 			for turn := range systems {
 				k := systems[(turn+round)%len(systems)]
-				if err := r.measureSystem(ctx, round, k, filepath.Join(dir, "agents", string(k))); err != nil {
+				key := fmt.Sprintln("agents", round, k, c.Only, c.Holdfast)
+				measured, err := resume(saved, key, func() (map[int]agentMeasurement, error) {
+					return r.measureSystem(ctx, round, k, filepath.Join(dir, "agents", string(k)))
+				})
+				if err != nil {
 					return "", fmt.Errorf("%s: %w", k, err)
+				}
+				for i, m := range measured {
+					rows[i].rates[k][round], r.versions = m.Figure, m.Versions
+					if k == holdfast {
+						rows[i].read[round] = m.Kilobytes
+					}
 				}
 			}
 		}
@@ -110,31 +120,31 @@ func (r *agentsRun) report() string {
 }
 
 // measureSystem starts a server and its load generator, warms them up, and measures each of the system's rows once.
-func (r *agentsRun) measureSystem(ctx context.Context, round int, k kind, dir string) (err error) {
+func (r *agentsRun) measureSystem(ctx context.Context, round int, k kind, dir string) (
+	byRow map[int]agentMeasurement, err error,
+) {
 	s := &jobSystem{}
 	defer func() { err = errors.Join(err, s.close(), os.RemoveAll(dir)) }()
 	if err := r.startSystem(ctx, s, k, dir); err != nil {
-		return err
+		return nil, err
 	}
-	if _, _, err := r.measure(ctx, s, step{Op: opRun, Parallel: 8, Jobs: 5, Payload: toolResultBytes}); err != nil {
-		return fmt.Errorf("warming up: %w", err)
+	if _, err := r.measure(ctx, s, step{Op: opRun, Parallel: 8, Jobs: 5, Payload: toolResultBytes}); err != nil {
+		return nil, fmt.Errorf("warming up: %w", err)
 	}
-	for _, row := range r.rows {
+	byRow = map[int]agentMeasurement{}
+	for i, row := range r.rows {
 		if row.rates[k] == nil {
 			continue
 		}
-		m, kilobytes, err := r.measure(ctx, s, row.step)
+		m, err := r.measure(ctx, s, row.step)
 		if err != nil {
-			return fmt.Errorf("%s: %w", row.title, err)
+			return nil, fmt.Errorf("%s: %w", row.title, err)
 		}
-		row.rates[k][round] = m.figure
-		if k == holdfast {
-			row.read[round] = kilobytes
-		}
+		byRow[i] = m
 		_, _ = fmt.Fprintf(r.log, "round %d, %-40s %-10s %8s, %s + %s CPU µs per turn\n",
-			round+1, row.title, k, number(m.figure), number(m.serverCPU), number(m.clientCPU))
+			round+1, row.title, k, number(m.Figure), number(m.ServerCPU), number(m.ClientCPU))
 	}
-	return nil
+	return byRow, nil
 }
 
 func (r *agentsRun) startSystem(ctx context.Context, s *jobSystem, k kind, dir string) (err error) {
@@ -156,8 +166,14 @@ func (r *agentsRun) startSystem(ctx context.Context, s *jobSystem, k kind, dir s
 	return err
 }
 
-// measure runs agents, and returns their figures and the kilobytes that they have read, per turn.
-func (r *agentsRun) measure(ctx context.Context, s *jobSystem, work step) (m jobMeasurement, kilobytes float64, err error) {
+// An agentMeasurement has figures per turn.
+type agentMeasurement struct {
+	Figure, ServerCPU, ClientCPU float64
+	Kilobytes                    float64 // read from Holdfast
+	Versions                     string
+}
+
+func (r *agentsRun) measure(ctx context.Context, s *jobSystem, work step) (m agentMeasurement, err error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	server, client, beforeErr := s.cpu()
@@ -166,13 +182,14 @@ func (r *agentsRun) measure(ctx context.Context, s *jobSystem, work step) (m job
 	took := time.Since(began)
 	serverAfter, clientAfter, afterErr := s.cpu()
 	if err := errors.Join(err, beforeErr, afterErr); err != nil {
-		return m, 0, fmt.Errorf("%w\n%s", err, s.logs())
+		return m, fmt.Errorf("%w\n%s", err, s.logs())
 	}
-	r.versions = res.Versions
 	turns := float64(res.Jobs)
-	return jobMeasurement{
-		figure:    turns / took.Seconds(),
-		serverCPU: (serverAfter - server).Seconds() * 1e6 / turns,
-		clientCPU: (clientAfter - client).Seconds() * 1e6 / turns,
-	}, float64(res.Bytes) / 1e3 / turns, nil
+	return agentMeasurement{
+		Figure:    turns / took.Seconds(),
+		ServerCPU: (serverAfter - server).Seconds() * 1e6 / turns,
+		ClientCPU: (clientAfter - client).Seconds() * 1e6 / turns,
+		Kilobytes: float64(res.Bytes) / 1e3 / turns,
+		Versions:  res.Versions,
+	}, nil
 }

@@ -28,10 +28,11 @@ type clusterFigures map[string]map[kind]series
 
 // A clusterRun measures replicated systems on simulated disks and networks.
 type clusterRun struct {
-	c   *clusterConfig
-	bin binaries
-	dir string
-	log io.Writer
+	c     *clusterConfig
+	bin   binaries
+	dir   string
+	saved *savedRuns
+	log   io.Writer
 }
 
 // measureCluster runs the cluster benchmark and writes the report to out, progress to log.
@@ -49,14 +50,12 @@ func measureCluster(ctx context.Context, c *clusterConfig, out, log io.Writer) e
 		return err
 	}
 	return withBuild(ctx, &reportConfig{Root: c.Root, Dir: c.Dir}, saved, func(l *launcher, dir, heading string) error {
-		r := &clusterRun{c: c, bin: l.bin, dir: dir, log: log}
+		r := &clusterRun{c: c, bin: l.bin, dir: dir, saved: saved, log: log}
 		r.bin.holdfast = cmp.Or(c.Holdfast, r.bin.holdfast)
 		results := clusterResults{}
 		var failed error
 		for _, cond := range selected {
-			figures, err := resume(saved, c.pieceKey(cond.name), func() (clusterFigures, error) {
-				return r.measure(ctx, &cond)
-			})
+			figures, err := r.measure(ctx, &cond)
 			if err != nil {
 				failed = errors.Join(failed, fmt.Errorf("%s: %w", cond.name, err))
 			} else {
@@ -107,12 +106,6 @@ func (c *clusterConfig) systemsFor(cond *condition, row *clusterRow) []kind {
 	return slices.DeleteFunc(all, func(k kind) bool { return !chosen(c.Systems, string(k)) })
 }
 
-// pieceKey names the results of a condition in the file of --resume.
-func (c *clusterConfig) pieceKey(condition string) string {
-	return fmt.Sprintln("cluster", condition, c.Rows, c.Systems, c.Rounds, c.Duration,
-		c.Baseline, c.Holdfast, c.HoldfastArgs)
-}
-
 // describe returns the report's sentences about the sizes and the baseline.
 func (c *clusterConfig) describe(ctx context.Context) (string, error) {
 	text := fmt.Sprintf("Rounds: %d of %v.", c.Rounds, c.Duration)
@@ -127,7 +120,7 @@ func (c *clusterConfig) describe(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%s The baseline is %#q.", text, version), nil
 }
 
-// measure starts the systems of a condition, which then take turns on each row in all rounds.
+// measure starts the systems of a condition, which then take turns on each row in all rounds that are not saved.
 func (r *clusterRun) measure(ctx context.Context, cond *condition) (_ clusterFigures, err error) {
 	dir := filepath.Join(r.dir, cond.name)
 	systems := jobSystems{}
@@ -137,29 +130,47 @@ func (r *clusterRun) measure(ctx context.Context, cond *condition) (_ clusterFig
 		}
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
-	if err := r.startAll(ctx, cond, systems, dir); err != nil {
-		return nil, err
-	}
 	figures := clusterFigures{}
 	for _, row := range cond.rows {
 		figures[row.name] = map[kind]series{holdfast: {}, baseline: {}, streamAlways: {}, river: {}, graphile: {}}
 	}
 	for round := range r.c.Rounds {
-		for i, row := range cond.rows {
-			order := r.c.systemsFor(cond, &row)
-			for turn := range order {
-				k := order[(turn+round+i)%len(order)]
-				s := systems[string(k)]
-				figure, err := r.measureRow(ctx, cond, &row, &jobTrial{system: s, all: systems}, r.c.Duration)
-				if err != nil {
-					return nil, fmt.Errorf("%s on %s: %w\n%s", row.name, k, err, s.logs())
+		key := fmt.Sprintln("cluster", cond.name, round, r.c.Rows, r.c.Systems, r.c.Duration,
+			r.c.Baseline, r.c.Holdfast, r.c.HoldfastArgs)
+		measured, err := resume(r.saved, key, func() ([]rowFigure, error) {
+			if len(systems) == 0 {
+				if err := r.startAll(ctx, cond, systems, dir); err != nil {
+					return nil, err
 				}
-				figures[row.name][k][round] = figure
-				_, _ = fmt.Fprintf(r.log, "%-8s round %d, %-9s %-8s %8s\n", cond.name, round+1, row.name, k, number(figure))
 			}
+			return r.runRound(ctx, cond, round, systems)
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range measured {
+			figures[cond.rows[m.Row].name][m.System][round] = m.Figure
 		}
 	}
 	return figures, nil
+}
+
+func (r *clusterRun) runRound(ctx context.Context, cond *condition, round int, systems jobSystems) ([]rowFigure, error) {
+	var measured []rowFigure
+	for i, row := range cond.rows {
+		order := r.c.systemsFor(cond, &row)
+		for turn := range order {
+			k := order[(turn+round+i)%len(order)]
+			s := systems[string(k)]
+			figure, err := r.measureRow(ctx, cond, &row, &jobTrial{system: s, all: systems}, r.c.Duration)
+			if err != nil {
+				return nil, fmt.Errorf("%s on %s: %w\n%s", row.name, k, err, s.logs())
+			}
+			measured = append(measured, rowFigure{i, k, figure})
+			_, _ = fmt.Fprintf(r.log, "%-8s round %d, %-9s %-8s %8s\n", cond.name, round+1, row.name, k, number(figure))
+		}
+	}
+	return measured, nil
 }
 
 // startAll starts and warms up the systems side by side. It adds them to systems also after an error.
@@ -206,7 +217,7 @@ func (r *clusterRun) measureRow(
 		s := row.work.step(1, length)
 		s.Jobs = max(int(float64(row.jobs)*length.Seconds()), 1)
 		m, err := t.run(ctx, s)
-		return m.figure, err
+		return m.Figure, err
 	}
 	if err := restBy(ctx, t.all.cpu); err != nil {
 		return 0, err

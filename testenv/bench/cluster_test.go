@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,7 +83,9 @@ func TestSmokeCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	figure := func(condition, row string, k kind) float64 {
-		figures, err := resume(saved, c.pieceKey(condition), func() (clusterFigures, error) { return nil, os.ErrNotExist })
+		all, _ := c.conditions()
+		resumed := &clusterRun{c: c, saved: saved, dir: t.TempDir()} // it has no binaries, so it cannot measure
+		figures, err := resumed.measure(t.Context(), &all[slices.Index(c.Conditions, condition)])
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -91,7 +91,7 @@ type reportConfig struct {
 
 // jobsConfig is the command line of the job queue benchmark.
 type jobsConfig struct {
-	reportConfig
+	resumableConfig
 
 	Only    string   `placeholder:"REGEXP" help:"Only the matching tables: peers, memory, timing, cliffs, holds, tenants."`
 	Backlog int      `default:"1000000" help:"Jobs in a backlog of timing and cliffs. A hundredth as many tenants are held."`
@@ -137,7 +137,7 @@ type clusterConfig struct {
 	HoldfastArgs []string `name:"holdfast-arg" sep:"none" placeholder:"FLAG" help:"Flag of holdfast serve, repeatable. The baseline does not get it."`
 
 	Update bool   `help:"Replace the reports in both pages of benchmarks."`
-	Resume string `placeholder:"FILE" help:"Save each finished condition in this file, and do not measure the conditions that it has."`
+	Resume string `placeholder:"FILE" help:"Save each finished round in this file, and do not measure the rounds that it has."`
 	Root   string `default:"." type:"existingdir" help:"Directory of the module."`
 	Dir    string `placeholder:"DIR" help:"Where servers keep their files, for the time of the run (default: bin of the module)."`
 }

@@ -28,7 +28,7 @@ import (
 
 // httpConfig is the command line of the benchmark of the HTTP gateway.
 type httpConfig struct {
-	reportConfig
+	resumableConfig
 
 	Only      string        `placeholder:"REGEXP" help:"Only the rows with a matching title."`
 	Callers   int           `default:"64" help:"Callers that enqueue at once."`
@@ -77,14 +77,15 @@ func measureHTTP(ctx context.Context, c *httpConfig, out, log io.Writer) error {
 	}
 	rows := slices.DeleteFunc(httpRows(), func(r *httpRow) bool { return !only.MatchString(r.title) })
 	to := section{"<!-- bench-http: begin (replaced by make bench-http; do not edit) -->", "<!-- bench-http: end -->"}
-	return runReport(ctx, &c.reportConfig, to, out, func(l *launcher, dir string) (string, error) {
+	return runResumable(ctx, &c.resumableConfig, to, out, func(l *launcher, dir string, saved *savedRuns) (string, error) {
 		l.bin.holdfast = cmp.Or(c.Holdfast, l.bin.holdfast)
 		r := &httpRun{c, l, filepath.Join(dir, "http")}
-		rates, err := r.measureRates(ctx, rows, log)
+		rates, err := r.measureRates(ctx, rows, saved, log)
 		if err != nil || c.Followers == 0 {
 			return rates, err
 		}
-		followers, err := r.measureFollowers(ctx)
+		key := fmt.Sprintln("followers", c.Followers, c.Callers, c.Holdfast)
+		followers, err := resume(saved, key, func() (string, error) { return r.measureFollowers(ctx) })
 		return rates + "\n" + followers, err
 	})
 }
@@ -96,13 +97,16 @@ type httpRun struct {
 	dir      string
 }
 
-func (r *httpRun) measureRates(ctx context.Context, rows []*httpRow, log io.Writer) (string, error) {
+func (r *httpRun) measureRates(ctx context.Context, rows []*httpRow, saved *savedRuns, log io.Writer) (string, error) {
 	for round := range r.c.Rounds {
 		for turn := range rows {
 			row := rows[(turn+round)%len(rows)]
-			if err := r.measureRate(ctx, row, round); err != nil {
+			key := fmt.Sprintln("http", round, row.title, r.c.Callers, r.c.Duration, r.c.Holdfast)
+			m, err := resume(saved, key, func() (jobMeasurement, error) { return r.measureRate(ctx, row) })
+			if err != nil {
 				return "", fmt.Errorf("%s: %w", row.title, err)
 			}
+			row.rate[round], row.serverCPU[round], row.clientCPU[round] = m.Figure, m.ServerCPU, m.ClientCPU
 			_, _ = fmt.Fprintf(log, "round %d, %-40s %8s per second\n", round+1, row.title, number(row.rate[round]))
 		}
 	}
@@ -117,7 +121,7 @@ func (r *httpRun) measureRates(ctx context.Context, rows []*httpRow, log io.Writ
 	return fmt.Sprintf("Rounds: %d of %v, with %d callers.\n\n%s", r.c.Rounds, r.c.Duration, r.c.Callers, t), nil
 }
 
-func (r *httpRun) measureRate(ctx context.Context, row *httpRow, round int) (err error) {
+func (r *httpRun) measureRate(ctx context.Context, row *httpRow) (m jobMeasurement, err error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout+r.c.Duration)
 	defer cancel()
 	s := &httpSystem{}
@@ -133,25 +137,25 @@ func (r *httpRun) measureRate(ctx context.Context, row *httpRow, round int) (err
 		enqueue = s.do
 	}
 	if err != nil {
-		return err
+		return m, err
 	}
 	work := step{Op: opEnqueue, Jobs: math.MaxInt32, Millis: 1000, Parallel: r.c.Callers, Payload: payloadSize}
 	warmUp, err := enqueue(ctx, work)
 	if err != nil {
-		return err
+		return m, err
 	}
 	work.Millis = r.c.Duration.Seconds() * 1e3
 	server, client, beforeErr := s.cpu()
 	began := time.Now()
 	stored, err := enqueue(ctx, work)
-	row.rate[round] = float64(stored.Jobs) / time.Since(began).Seconds()
+	m.Figure = float64(stored.Jobs) / time.Since(began).Seconds()
 	serverAfter, clientAfter, afterErr := s.cpu()
-	row.serverCPU[round] = (serverAfter - server).Seconds() * 1e6 / float64(stored.Jobs)
-	row.clientCPU[round] = (clientAfter - client).Seconds() * 1e6 / float64(stored.Jobs)
+	m.ServerCPU = (serverAfter - server).Seconds() * 1e6 / float64(stored.Jobs)
+	m.ClientCPU = (clientAfter - client).Seconds() * 1e6 / float64(stored.Jobs)
 	if err == nil && row.kind == holdfast {
 		err = s.checkStored(ctx, warmUp.Jobs+stored.Jobs)
 	}
-	return errors.Join(err, beforeErr, afterErr)
+	return m, errors.Join(err, beforeErr, afterErr)
 }
 
 // An httpSystem is a server with the second process that it needs. Both count as servers.

@@ -20,6 +20,7 @@ func jobsSection(part string) section {
 type jobsRun struct {
 	c        *jobsConfig
 	launcher *launcher
+	saved    *savedRuns
 	dir      string
 	log      io.Writer
 }
@@ -83,9 +84,13 @@ func measureJobs(ctx context.Context, c *jobsConfig, out, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return withBuild(ctx, &c.reportConfig, &savedRuns{}, func(l *launcher, dir, heading string) error {
+	saved, err := openSavedRuns(c.Resume)
+	if err != nil {
+		return err
+	}
+	return withBuild(ctx, &c.reportConfig, saved, func(l *launcher, dir, heading string) error {
 		l.bin.holdfast, l.holdfastArgs = cmp.Or(c.Holdfast, l.bin.holdfast), c.HoldfastArgs
-		r := &jobsRun{c: c, launcher: l, dir: dir, log: log}
+		r := &jobsRun{c: c, launcher: l, saved: saved, dir: dir, log: log}
 		for _, p := range parts {
 			text, err := p.measure(r, ctx)
 			if err != nil {

@@ -30,11 +30,17 @@ func TestSmokeJobs(t *testing.T) {
 	smoke(t)
 	c := &jobsConfig{
 		Backlog: 200, Rounds: 1, Scale: 0.01, Size: 200, Duration: 50 * time.Millisecond, Budgets: []string{"256MiB"},
-		reportConfig: reportConfig{Root: "../..", Dir: os.TempDir()}, // PostgreSQL's user may not enter t.TempDir
+		Root: "../..", Dir: os.TempDir(), // PostgreSQL's user may not enter t.TempDir
 	}
+	c.Resume = filepath.Join(t.TempDir(), "progress.json")
 	var out, log bytes.Buffer
 	if err := measureJobs(t.Context(), c, &out, &log); err != nil {
 		t.Fatalf("%v\n%s", err, log.String())
+	}
+	c.Only = "peers|memory"
+	var resumed, resumedLog bytes.Buffer
+	if err := measureJobs(t.Context(), c, &resumed, &resumedLog); err != nil || !strings.HasPrefix(out.String(), resumed.String()) {
+		t.Errorf("%v; the resumed report differs:\n%s\n%s", err, &resumed, &resumedLog)
 	}
 	titles := []string{"256MiB"}
 	for _, row := range jobRows() {

@@ -13,7 +13,7 @@ import (
 
 // outputConfig is the command line of the benchmark of streamed output.
 type outputConfig struct {
-	reportConfig
+	resumableConfig
 
 	Systems  []kind        `default:"holdfast,stream,dbos" enum:"holdfast,stream,dbos" help:"Systems to measure."`
 	Jobs     int           `default:"100" help:"Jobs that stream at once, 50 tokens a second each."`
@@ -41,20 +41,23 @@ func measureOutput(ctx context.Context, c *outputConfig, out, log io.Writer) err
 		dbos:           {"DBOS, a workflow's stream", series{}, series{}, series{}},
 	}
 	to := section{"<!-- bench-output: begin (replaced by make bench-output; do not edit) -->", "<!-- bench-output: end -->"}
-	return runReport(ctx, &c.reportConfig, to, out, func(l *launcher, dir string) (string, error) {
+	return runResumable(ctx, &c.resumableConfig, to, out, func(l *launcher, dir string, saved *savedRuns) (string, error) {
 		l.bin.holdfast = cmp.Or(c.Holdfast, l.bin.holdfast)
 		for round := range c.Rounds {
 			for turn := range c.Systems {
 				k := c.Systems[(turn+round)%len(c.Systems)]
-				m, err := c.measureSystem(ctx, l, k, filepath.Join(dir, "output", string(k)))
+				key := fmt.Sprintln("output", round, k, c.Jobs, c.Duration, c.Holdfast)
+				m, err := resume(saved, key, func() (jobMeasurement, error) {
+					return c.measureSystem(ctx, l, k, filepath.Join(dir, "output", string(k)))
+				})
 				if err != nil {
 					return "", fmt.Errorf("%s: %w", k, err)
 				}
-				rows[k].delay[round] = m.figure
-				rows[k].serverCPU[round] = m.serverCPU
-				rows[k].clientCPU[round] = m.clientCPU
+				rows[k].delay[round] = m.Figure
+				rows[k].serverCPU[round] = m.ServerCPU
+				rows[k].clientCPU[round] = m.ClientCPU
 				_, _ = fmt.Fprintf(log, "round %d, %-8s %8s ms, %s + %s CPU µs per token\n",
-					round+1, k, number(m.figure), number(m.serverCPU), number(m.clientCPU))
+					round+1, k, number(m.Figure), number(m.ServerCPU), number(m.ClientCPU))
 			}
 		}
 		t := &table{head: []string{
@@ -95,8 +98,8 @@ func (c *outputConfig) measureSystem(ctx context.Context, l *launcher, k kind, d
 	tokens, err := s.driver.do(ctx, step{Op: opRun, Parallel: c.Jobs, Millis: c.Duration.Seconds() * 1e3})
 	serverAfter, clientAfter, afterErr := s.cpu()
 	return jobMeasurement{
-		figure:    tokens.Median,
-		serverCPU: (serverAfter - server).Seconds() * 1e6 / float64(tokens.Jobs),
-		clientCPU: (clientAfter - client).Seconds() * 1e6 / float64(tokens.Jobs),
+		Figure:    tokens.Median,
+		ServerCPU: (serverAfter - server).Seconds() * 1e6 / float64(tokens.Jobs),
+		ClientCPU: (clientAfter - client).Seconds() * 1e6 / float64(tokens.Jobs),
 	}, errors.Join(err, beforeErr, afterErr)
 }

@@ -50,7 +50,7 @@ func (r *jobsRun) peers(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := p.runRounds(ctx); err != nil {
+	if err := p.runRounds(ctx, "peers"); err != nil {
 		return "", err
 	}
 	if r.c.Update != "" {
@@ -59,10 +59,36 @@ func (r *jobsRun) peers(ctx context.Context) (string, error) {
 	return p.report(), nil
 }
 
-func (p *peerRun) runRounds(ctx context.Context) error {
+// A peerRound holds the results of one round.
+type peerRound struct {
+	Cells    []peerCell
+	Versions map[string]string // by contender
+}
+
+type peerCell struct {
+	jobMeasurement
+
+	Work, Contender string
+}
+
+func (p *peerRun) runRounds(ctx context.Context, part string) error {
+	var names []string
+	for _, c := range p.contenders {
+		names = append(names, c.name)
+	}
 	for round := range p.c.Rounds {
-		if err := p.withSystems(ctx, func(s jobSystems) error { return p.round(ctx, round, s) }); err != nil {
+		key := fmt.Sprintln(part, round, names, p.c.Work, p.c.Size, p.c.Duration, p.c.Holdfast, p.c.HoldfastArgs)
+		measured, err := resume(p.saved, key, func() (*peerRound, error) {
+			results := &peerRound{Versions: map[string]string{}}
+			return results, p.withSystems(ctx, func(s jobSystems) error { return p.round(ctx, round, s, results) })
+		})
+		if err != nil {
 			return err
+		}
+		p.versions = measured.Versions
+		for _, m := range measured.Cells {
+			at := cell{m.Work, m.Contender}
+			p.rounds[at] = append(p.rounds[at], m.jobMeasurement)
 		}
 	}
 	return nil
@@ -71,9 +97,9 @@ func (p *peerRun) runRounds(ctx context.Context) error {
 // planPeers returns empty results for the chosen rows, and for the chosen systems that are installed.
 func (c *jobsConfig) planPeers() (*peerResults, error) {
 	p := &peerResults{
-		rounds: map[cell][]jobMeasurement{}, versions: map[string]string{},
-		sizes: fmt.Sprintf("Rounds: %d, jobs: %d, time limit of enqueues: %v.", c.Rounds, c.Size, c.Duration),
-		rows:  slices.DeleteFunc(jobRows(), func(r jobRow) bool { return !chosen(c.Work, r.name) }),
+		rounds: map[cell][]jobMeasurement{},
+		sizes:  fmt.Sprintf("Rounds: %d, jobs: %d, time limit of enqueues: %v.", c.Rounds, c.Size, c.Duration),
+		rows:   slices.DeleteFunc(jobRows(), func(r jobRow) bool { return !chosen(c.Work, r.name) }),
 	}
 	for _, system := range contenders() {
 		needed := slices.ContainsFunc(jobWorks(), func(w jobWork) bool { return p.needs(cell{w.name, system.name}) })
@@ -101,7 +127,7 @@ func (c *jobsConfig) planPeers() (*peerResults, error) {
 // chosen reports whether a flag's list selects a name. An empty list selects all.
 func chosen(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
 
-func (p *peerRun) round(ctx context.Context, round int, systems jobSystems) error {
+func (p *peerRun) round(ctx context.Context, round int, systems jobSystems, results *peerRound) error {
 	for _, c := range p.contenders {
 		t := trialOf(&c, &jobWork{op: opRun}, systems)
 		if c.name == "broker" { // it only enqueues
@@ -110,7 +136,7 @@ func (p *peerRun) round(ctx context.Context, round int, systems jobSystems) erro
 		if _, err := t.run(ctx, t.work.step(c.share(min(warmUpJobs, p.c.Size)), p.c.Duration)); err != nil {
 			return fmt.Errorf("warming up %s: %w\n%s", c.title, err, t.system.logs())
 		}
-		p.versions[c.name] = t.versions
+		results.Versions[c.name] = t.versions
 	}
 	for i, w := range jobWorks() {
 		order := slices.DeleteFunc(slices.Clone(p.contenders), func(c contender) bool {
@@ -126,10 +152,9 @@ func (p *peerRun) round(ctx context.Context, round int, systems jobSystems) erro
 			if err != nil {
 				return fmt.Errorf("%s on %s: %w\n%s", w.name, c.title, err, t.system.logs())
 			}
-			at := cell{w.name, c.name}
-			p.rounds[at] = append(p.rounds[at], m)
+			results.Cells = append(results.Cells, peerCell{m, w.name, c.name})
 			p.say("round %d, %-11s %-10s %8s, %s + %s CPU µs per job",
-				round+1, w.name, c.name, number(m.figure), number(m.serverCPU), number(m.clientCPU))
+				round+1, w.name, c.name, number(m.Figure), number(m.ServerCPU), number(m.ClientCPU))
 		}
 	}
 	return nil
@@ -147,9 +172,9 @@ type jobTrial struct {
 
 // A jobMeasurement is the result of a jobTrial.
 type jobMeasurement struct {
-	figure               float64 // jobs per second, or the latency in milliseconds
-	serverCPU, clientCPU float64 // µs per job
-	peakMiB              float64 // of Holdfast's largest node, since the start of the round
+	Figure               float64 // jobs per second, or the latency in milliseconds
+	ServerCPU, ClientCPU float64 // µs per job
+	PeakMiB              float64 // of Holdfast's largest node, since the start of the round
 }
 
 func trialOf(c *contender, w *jobWork, all jobSystems) *jobTrial {
@@ -180,7 +205,7 @@ func (t *jobTrial) run(ctx context.Context, s step) (m jobMeasurement, err error
 		if err != nil {
 			return m, err
 		}
-		m.peakMiB = peak * megabyte / (1 << 20)
+		m.PeakMiB = peak * megabyte / (1 << 20)
 	}
 	_, err = t.system.do(ctx, step{Op: opClose})
 	return m, err
@@ -206,11 +231,11 @@ func (t *jobTrial) measure(ctx context.Context, s step) (m jobMeasurement, jobs 
 	}
 	perJob := func(d time.Duration) float64 { return d.Seconds() * 1e6 / float64(res.Jobs) }
 	m = jobMeasurement{
-		figure:    float64(res.Jobs) / took.Seconds(),
-		serverCPU: perJob(serverAfter - server), clientCPU: perJob(clientAfter - client),
+		Figure:    float64(res.Jobs) / took.Seconds(),
+		ServerCPU: perJob(serverAfter - server), ClientCPU: perJob(clientAfter - client),
 	}
 	if s.Op == opLatency {
-		m.figure = res.Median
+		m.Figure = res.Median
 	}
 	return m, res.Jobs, nil
 }

@@ -11,7 +11,7 @@ const defaultBudget = "default"
 
 // memory measures one node's rates by its memory budget. The budgets take turns, as the systems of the comparison do.
 func (r *jobsRun) memory(ctx context.Context) (string, error) {
-	results := &peerResults{rounds: map[cell][]jobMeasurement{}, versions: map[string]string{}}
+	results := &peerResults{rounds: map[cell][]jobMeasurement{}}
 	p := &peerRun{jobsRun: r, peerResults: results, drivers: map[string][]string{}}
 	drivers, err := buildDrivers(ctx, r.c.Root, []contender{{name: "go", kind: holdfast}})
 	if err != nil {
@@ -31,7 +31,7 @@ func (r *jobsRun) memory(ctx context.Context) (string, error) {
 			p.rows = append(p.rows, jobRow{ours: cell{w.name, budget}})
 		}
 	}
-	if err := p.runRounds(ctx); err != nil {
+	if err := p.runRounds(ctx, "memory"); err != nil {
 		return "", err
 	}
 	t := &table{head: []string{"`--memory`"}}
@@ -45,7 +45,7 @@ func (r *jobsRun) memory(ctx context.Context) (string, error) {
 			cells = append(cells, value(p.figures(cell{w.name, budget}).spread()))
 		}
 		// The peak after the last workload covers the whole round.
-		peak := p.series(cell{works[len(works)-1].name, budget}, func(m jobMeasurement) float64 { return m.peakMiB })
+		peak := p.series(cell{works[len(works)-1].name, budget}, func(m jobMeasurement) float64 { return m.PeakMiB })
 		t.add(append(cells, value(peak.spread()))...)
 	}
 	return fmt.Sprintf("Rounds: %d, jobs: %d.\n\n%s", r.c.Rounds, r.c.Size, t), nil

@@ -43,7 +43,7 @@ func (p *peerResults) series(at cell, of func(jobMeasurement) float64) series {
 }
 
 func (p *peerResults) figures(at cell) series {
-	return p.series(at, func(m jobMeasurement) float64 { return m.figure })
+	return p.series(at, func(m jobMeasurement) float64 { return m.Figure })
 }
 
 // cpu returns the server's and the client's CPU time per job.
@@ -51,8 +51,8 @@ func (p *peerResults) cpu(at cell) string {
 	if len(p.rounds[at]) == 0 {
 		return none
 	}
-	return medianOf(p.series(at, func(m jobMeasurement) float64 { return m.serverCPU })) + " + " +
-		medianOf(p.series(at, func(m jobMeasurement) float64 { return m.clientCPU }))
+	return medianOf(p.series(at, func(m jobMeasurement) float64 { return m.ServerCPU })) + " + " +
+		medianOf(p.series(at, func(m jobMeasurement) float64 { return m.ClientCPU }))
 }
 
 func medianOf(s series) string {
@@ -97,7 +97,7 @@ func (p *peerResults) ratioTable() *table {
 	for _, r := range p.rows {
 		c := p.compare(&r)
 		t.add(r.title, value(p.figures(r.ours).spread()), c.peerText, ratio(c.lead, noiseLow, noiseHigh),
-			p.cpu(r.ours), p.cpu(c.peer), medianOf(p.series(r.ours, func(m jobMeasurement) float64 { return m.peakMiB })))
+			p.cpu(r.ours), p.cpu(c.peer), medianOf(p.series(r.ours, func(m jobMeasurement) float64 { return m.PeakMiB })))
 	}
 	return t
 }

@@ -21,7 +21,7 @@ func TestMissingPeersAreNamed(t *testing.T) {
 	if text := p.report(); !strings.Contains(text, want) || strings.Contains(text, "| River") {
 		t.Errorf("want %q and no column for River in\n%s", want, text)
 	}
-	for _, c := range []*jobsConfig{{Systems: []string{"river"}}, {reportConfig: reportConfig{Update: "page.md"}}} {
+	for _, c := range []*jobsConfig{{Systems: []string{"river"}}, {Update: "page.md"}} {
 		if _, err := c.planPeers(); err == nil || !strings.Contains(err.Error(), "on PATH") {
 			t.Errorf("%+v: got %v, want an error that names a program", c, err)
 		}
@@ -36,7 +36,7 @@ func TestRatiosAreToTheBestPeer(t *testing.T) {
 		{"mixed", "graphile"}: 100, {"latency", "go"}: 1, {"latency", "river"}: 4, {"latency", "asynq"}: 8,
 		{"backlog", "typescript"}: 160, {"backlog", "graphile"}: 80, {"backlog", "bullmq"}: 20,
 	} {
-		p.rounds[at] = []jobMeasurement{{figure: figure, serverCPU: 1000 / figure, clientCPU: 2, peakMiB: 70}}
+		p.rounds[at] = []jobMeasurement{{Figure: figure, ServerCPU: 1000 / figure, ClientCPU: 2, PeakMiB: 70}}
 	}
 	text := p.ratioTable().String()
 	for _, want := range []string{

@@ -18,6 +18,13 @@ type savedRuns struct {
 	Pieces    map[string]json.RawMessage // by a key that has the piece's name and sizes
 }
 
+// A rowFigure is one measurement of a round. Row is an index into the chosen rows.
+type rowFigure struct {
+	Row    int
+	System kind
+	Figure float64
+}
+
 func openSavedRuns(file string) (*savedRuns, error) {
 	p := &savedRuns{file: file, Pieces: map[string]json.RawMessage{}}
 	text, err := os.ReadFile(file)
@@ -59,5 +66,9 @@ func resume[T any](p *savedRuns, key string, measure func() (T, error)) (piece T
 	if err != nil {
 		return piece, err
 	}
-	return piece, os.WriteFile(p.file, text, 0o600)
+	next := p.file + ".next" // an interrupted write must not lose the earlier pieces
+	if err := os.WriteFile(next, text, 0o600); err != nil {
+		return piece, err
+	}
+	return piece, os.Rename(next, p.file)
 }

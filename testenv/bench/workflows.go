@@ -15,7 +15,7 @@ import (
 
 // workflowsConfig is the command line of the workflow benchmark.
 type workflowsConfig struct {
-	reportConfig
+	resumableConfig
 
 	Only     string        `placeholder:"REGEXP" help:"Only the rows with a matching title."`
 	Systems  []kind        `default:"holdfast,restate,dbos" enum:"holdfast,restate,dbos" help:"Systems to measure."`
@@ -93,12 +93,19 @@ func measureWorkflows(ctx context.Context, c *workflowsConfig, out, log io.Write
 	to := section{
 		"<!-- bench-workflows: begin (replaced by make bench-workflows; do not edit) -->", "<!-- bench-workflows: end -->",
 	}
-	return runReport(ctx, &c.reportConfig, to, out, func(l *launcher, dir string) (string, error) {
+	return runResumable(ctx, &c.resumableConfig, to, out, func(l *launcher, dir string, saved *savedRuns) (string, error) {
 		l.bin.holdfast = cmp.Or(c.Holdfast, l.bin.holdfast)
 		r := &workflowsRun{c, l, rows, log}
 		for round := range c.Rounds {
-			if err := r.runRound(ctx, round, filepath.Join(dir, "workflows")); err != nil {
+			key := fmt.Sprintln("workflows", round, c.Only, c.Systems, c.Duration, c.Holdfast)
+			measured, err := resume(saved, key, func() ([]rowFigure, error) {
+				return r.runRound(ctx, round, filepath.Join(dir, "workflows"))
+			})
+			if err != nil {
 				return "", err
+			}
+			for _, m := range measured {
+				rows[m.Row].figures[m.System][round] = m.Figure
 			}
 		}
 		t := &table{head: []string{"Workflow", "Holdfast", "Restate", "DBOS", "Times faster than the better peer"}}
@@ -111,7 +118,7 @@ func measureWorkflows(ctx context.Context, c *workflowsConfig, out, log io.Write
 }
 
 // runRound starts new systems, which take turns on each row.
-func (r *workflowsRun) runRound(ctx context.Context, round int, dir string) (err error) {
+func (r *workflowsRun) runRound(ctx context.Context, round int, dir string) (measured []rowFigure, err error) {
 	systems := jobSystems{}
 	defer func() {
 		for _, s := range systems {
@@ -122,25 +129,25 @@ func (r *workflowsRun) runRound(ctx context.Context, round int, dir string) (err
 	for _, k := range r.c.Systems {
 		systems[string(k)] = &jobSystem{}
 		if err := r.startSystem(ctx, systems[string(k)], k, filepath.Join(dir, string(k))); err != nil {
-			return fmt.Errorf("starting %s: %w", k, err)
+			return nil, fmt.Errorf("starting %s: %w", k, err)
 		}
 	}
 	for i, row := range r.rows {
 		for turn := range r.c.Systems {
 			k := r.c.Systems[(turn+round+i)%len(r.c.Systems)]
 			if err := restBy(ctx, systems.cpu); err != nil {
-				return err
+				return nil, err
 			}
 			m, err := r.measure(ctx, systems[string(k)], row.step)
 			if err != nil {
-				return fmt.Errorf("%s on %s: %w", row.title, k, err)
+				return nil, fmt.Errorf("%s on %s: %w", row.title, k, err)
 			}
-			row.figures[k][round] = m.figure
+			measured = append(measured, rowFigure{Row: i, System: k, Figure: m.Figure})
 			_, _ = fmt.Fprintf(r.log, "round %d, %-42s %-8s %8s, %s + %s CPU µs per workflow\n",
-				round+1, row.title, k, number(m.figure), number(m.serverCPU), number(m.clientCPU))
+				round+1, row.title, k, number(m.Figure), number(m.ServerCPU), number(m.ClientCPU))
 		}
 	}
-	return nil
+	return measured, nil
 }
 
 // startSystem starts a server and its load generator, and warms them up.
@@ -169,15 +176,15 @@ func (r *workflowsRun) measure(ctx context.Context, s *jobSystem, work step) (jo
 	server, client, beforeErr := s.cpu()
 	began := time.Now()
 	res, err := s.driver.do(ctx, work)
-	m := jobMeasurement{figure: float64(res.Jobs) / time.Since(began).Seconds()}
+	m := jobMeasurement{Figure: float64(res.Jobs) / time.Since(began).Seconds()}
 	serverAfter, clientAfter, afterErr := s.cpu()
 	if err := errors.Join(err, beforeErr, afterErr); err != nil {
 		return m, fmt.Errorf("%w\n%s", err, s.logs())
 	}
 	if work.Parallel == 1 {
-		m.figure = res.Median
+		m.Figure = res.Median
 	}
-	m.serverCPU = (serverAfter - server).Seconds() * 1e6 / float64(res.Jobs)
-	m.clientCPU = (clientAfter - client).Seconds() * 1e6 / float64(res.Jobs)
+	m.ServerCPU = (serverAfter - server).Seconds() * 1e6 / float64(res.Jobs)
+	m.ClientCPU = (clientAfter - client).Seconds() * 1e6 / float64(res.Jobs)
 	return m, nil
 }
