@@ -11,9 +11,9 @@ from ._unset import accepts, parts
 
 def restore(read: Callable[[bytes], Any], data: bytes) -> Any:
     """Read JSON that may have marks. A validator does not expect a default, so it sees only those that have changed."""
-    sparse = _marks.without_marked(data)
-    if sparse is data:
+    if len(pieces := _marks.split(data)) == 1:
         return read(data)
+    sparse = b"".join(pieces[::2])
     try:
         value = read(sparse)
     except Exception:
@@ -21,7 +21,7 @@ def restore(read: Callable[[bytes], Any], data: bytes) -> Any:
             return mark_unset(read(data), data)
         raise
     with contextlib.suppress(Exception):
-        if _json.encode_natively(value) == data.replace(_marks.MARK, b""):
+        if _json.encode_natively(value) == b"".join(pieces):
             return value
     part, has_changed = _json.loads(sparse), False
     for owner, members, unset, supplied in list(_objects(value, part, _json.loads(data), _json_of(value))):
