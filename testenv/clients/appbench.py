@@ -27,6 +27,7 @@ from pydantic import BaseModel, Field
 
 LINE_BYTES = 155
 QUIET_SECONDS = 0.125
+QUIET_CALLS = 48
 # A message comes after its workflow has begun to wait.
 MESSAGE_SECONDS = 0.03
 fork = multiprocessing.get_context("fork")
@@ -228,12 +229,12 @@ def dbos() -> System:
     return System("from dbos import DBOS", start_workflow=start_workflow)
 
 
-def time_calls(call: Callable[[], object], pause: float = 0) -> list[float]:
+def time_calls(call: Callable[[], object], pause: float = 0, least: int = 1) -> list[float]:
     """Repeat a call for the request's duration after one call that warms up, and return the seconds of each."""
     call()
     took: list[float] = []
     end = time.monotonic() + request["ms"] / 1000
-    while not took or time.monotonic() < end:
+    while len(took) < least or time.monotonic() < end:
         if pause:
             time.sleep(pause)
         began = time.monotonic()
@@ -292,7 +293,7 @@ def measure(system: System) -> float:
         case "enqueue":
             return statistics.mean(time_calls(system.enqueue))
         case "quiet":
-            return statistics.median(time_calls(system.enqueue, QUIET_SECONDS))
+            return statistics.median(time_calls(system.enqueue, QUIET_SECONDS, QUIET_CALLS))
         case "aenqueue":
             return asyncio.run(time_callers(system.aenqueue))
         case "run":
