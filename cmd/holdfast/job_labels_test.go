@@ -50,7 +50,7 @@ func TestJobsAreListedAndChangedByLabel(t *testing.T) {
 	j.job(shell.ExitOK, "cancel Q --label order=17 --all-tenants -f", "Cancelled 1 job")
 	j.wantSeqs("", 5, 6)
 	j.job(shell.ExitOK, "cancel Q --all --state ready -f", "Cancelled 2 jobs")
-	j.want(shell.ExitOK, "undo Q", "cancel, tenant acme, labels order ", "cancel, state ready")
+	j.want(shell.ExitOK, "undo Q", "cancel, by tenant and label order ", "cancel, state ready")
 }
 
 func TestAQueueIsPurgedByLabel(t *testing.T) {

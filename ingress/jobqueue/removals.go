@@ -89,7 +89,7 @@ func (r *removals) Open(req *jsapi.JobBulkRequest) (*removal.Removal, *jsapi.Err
 	if current == nil {
 		current = &removal.Removal{Token: options.Token, Letter: q.deadLetters.LastSeq()}
 		current.Action = req.Action
-		current.SetSelection(options.Selection)
+		current.SetSelection(options.Selection, q.stream.Config().JobQueue())
 		current.Time = time.Unix(0, q.now()).UTC()
 		current.Permanent = r.whyPermanent(options)
 		if q.group.Features.Current() >= removal.Level {

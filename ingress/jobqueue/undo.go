@@ -151,21 +151,24 @@ func (o *undoOp) Fail(bool) {}
 
 // laterCancels holds the selections of the cancels that are in force, and are newer than the oldest removal of an undo.
 type laterCancels struct {
-	undoing  []uint64
-	upTo     uint64                        // the newest removal that has been read
-	byTenant map[string][]*removal.Removal // the tenant "" stands for all
+	undoing []uint64
+	upTo    uint64 // the newest removal that has been read
+	byHash  map[string][]*removal.Removal
+	hashed  map[string][]string // their distinct lists of hashed conditions
 }
 
 // load reads the next removals, and reports whether none is left.
 func (c *laterCancels) load(store *removal.Store) (complete bool) {
 	if !slices.Equal(c.undoing, store.Undoing) {
-		*c = laterCancels{undoing: store.Undoing, upTo: store.Undoing[0], byTenant: map[string][]*removal.Removal{}}
+		*c = laterCancels{undoing: store.Undoing, upTo: store.Undoing[0]}
+		c.byHash, c.hashed = map[string][]*removal.Removal{}, map[string][]string{}
 	}
 	for n := 0; c.upTo < store.Last && n < removalStep; n++ {
 		c.upTo++
 		later := store.Get(c.upTo)
 		if later != nil && later.Action == jsapi.BulkCancel && later.Selection != nil && !later.Undone {
-			c.byTenant[later.Selection.Tenant] = append(c.byTenant[later.Selection.Tenant], later)
+			c.byHash[string(later.Hash)] = append(c.byHash[string(later.Hash)], later)
+			c.hashed[fmt.Sprintf("%q", later.Hashed)] = later.Hashed
 		}
 	}
 	return c.upTo >= store.Last
@@ -178,9 +181,13 @@ func (c *laterCancels) selects(number uint64, x *resumption) bool {
 	task := q.stats.table.Name(job.Subject)
 	matches := func(later *removal.Removal) bool {
 		s := later.Selection
-		return later.Number > number && cmp.Or(s.Task, task) == task && cmp.Or(s.Key, job.Key) == job.Key &&
-			jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), job.Subject) && later.SelectsLabels(job.Labels) &&
-			x.couldHaveState(s.State, later.Time.UnixNano())
+		return later.Number > number && cmp.Or(s.Task, task) == task &&
+			jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), job.Subject) && x.couldHaveState(s.State, later.Time.UnixNano())
 	}
-	return slices.ContainsFunc(c.byTenant[""], matches) || slices.ContainsFunc(c.byTenant[job.Tenant], matches)
+	for _, conditions := range c.hashed {
+		if slices.ContainsFunc(c.byHash[string(removal.HashOf(conditions, job))], matches) {
+			return true
+		}
+	}
+	return false
 }

@@ -62,7 +62,7 @@ func (o *undoOp) obstacle(from *removal.Removal, x *resumption) jsapi.Omission {
 	if x.isJob && !deadletter.StoresSubject(q.stream.Config(), m.Subject) {
 		return jsapi.OmittedNotAccepted
 	}
-	if len(o.cancels.byTenant) > 0 && q.failures.links.RecordOf(m) == nil && o.cancels.selects(from.Number, x) {
+	if len(o.cancels.byHash) > 0 && q.failures.links.RecordOf(m) == nil && o.cancels.selects(from.Number, x) {
 		return jsapi.OmittedLaterCancel
 	}
 	return ""

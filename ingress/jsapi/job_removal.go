@@ -66,9 +66,9 @@ type JobRemoval struct {
 	Action  string    `json:"action"`
 	Time    time.Time `json:"time"`
 	Expires time.Time `json:"expires,omitzero"`
-	// Selection has no labels, because a removal keeps only their names.
-	Selection  *JobSelection `json:"selection,omitempty"`
-	LabelNames []string      `json:"label_names,omitempty"`
+	// Selection lacks the conditions that Hashed names, such as "tenant" or "label order". Their values are data of jobs.
+	Selection *JobSelection `json:"selection,omitempty"`
+	Hashed    []string      `json:"hashed,omitempty"`
 	// Removed counts its jobs, with their descendants and with Schedules. Kept counts those that an undo may still resume,
 	// and Resumed those that an undo has resumed.
 	Removed   uint64 `json:"removed"`

@@ -60,16 +60,14 @@ func (u *undoCmd) list(w io.Writer, c *client, removals []jsapi.JobRemoval) {
 	line(w, "\nUndo one with: %s", c.CommandLine("holdfast", "queue", "undo", u.Name, "NUMBER"))
 }
 
-// nameOf returns the action of a removal with its selection, as in "cancel, tenant acme".
+// nameOf returns the action of a removal with its selection, as in "cancel, state ready, by tenant".
 func nameOf(r *jsapi.JobRemoval) string {
 	words, s := []string{r.Action}, orZero(r.Selection)
 	fields := [][2]string{
 		{"state", string(s.State)},
 		{"task", s.Task},
 		{"filter", s.Filter},
-		{"tenant", s.Tenant},
-		{"key", s.Key},
-		{"labels", strings.Join(r.LabelNames, " ")},
+		{"by", strings.Join(r.Hashed, " and ")},
 	}
 	for _, field := range fields {
 		if field[1] != "" {

@@ -401,8 +401,8 @@ func TestARemovalKeepsNoValueOfALabel(t *testing.T) {
 				if left := n.countStored(secret); left > 0 {
 					t.Errorf("the label is still stored %d times", left)
 				}
-				if names := n.removals()[1].LabelNames; !slices.Equal(names, []string{"user"}) {
-					t.Errorf("the removal names the labels %q", names)
+				if names := n.removals()[1].Hashed; !slices.Equal(names, []string{"label user"}) {
+					t.Errorf("the removal names the conditions %q", names)
 				}
 				n.wantUndo(1, 1)
 			})

@@ -360,6 +360,47 @@ func TestALaterCancelKeepsItsJobsOutOfAnUndo(t *testing.T) {
 	})
 }
 
+func TestARemovalSelectsByTenantAndKeyWithoutKeepingThem(t *testing.T) {
+	t.Parallel()
+	const secret = "customer-17"
+	for name, c := range map[string]struct {
+		metadata, selection m
+		header              string
+	}{
+		"tenant":            {nil, m{"tenant": secret}, jsapi.HdrJobTenant},
+		"key":               {nil, m{"key": secret, "filter": "s.>"}, jsapi.HdrJobKey},
+		"tenant in subject": {m{jsapi.MetaTenantToken: "2"}, m{"filter": "s." + secret + ".>"}, ""},
+		"key in subject":    {m{jsapi.MetaKeyFrom: "subject"}, m{"filter": "s." + secret + ".*"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n *node) {
+				metadata := m{jsapi.MetaHistory: "H", jsapi.MetaDeadLetter: "D"}
+				maps.Copy(metadata, c.metadata)
+				n.CreateJobQueue(nil, metadata)
+				n.setHistory("CREATE", nil)
+				deadPair{n}.setTarget("CREATE", nil)
+				n.CreateConsumer("W", nil)
+				for _, value := range []string{secret, "other"} {
+					if c.header == "" {
+						n.PublishJob("s." + value + ".a")
+					} else {
+						n.PublishJob("s.a", c.header, value)
+					}
+				}
+				n.removeJobs(jsapi.BulkPurge, nil, nil)
+				n.removeJobs(jsapi.BulkCancel, c.selection, nil)
+				n.FailOver()
+				n.wantUndo(1, 1, "1 later_cancel")
+				n.jobCall("ERASE", m{"seq": 1})
+				if left := n.countStored(secret); left > 0 {
+					t.Errorf("%s is still stored %d times", secret, left)
+				}
+			})
+		})
+	}
+}
+
 func TestALaterCancelByStateKeepsTheJobsThatCouldHaveThatStateOutOfAnUndo(t *testing.T) {
 	t.Parallel()
 	for state, want := range map[string][]uint64{

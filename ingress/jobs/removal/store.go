@@ -18,8 +18,8 @@ const Level = 17
 type Removal struct {
 	jsapi.JobRemoval
 	Token string `json:"token"`
-	// LabelHash stands for the values of LabelNames; see SetSelection.
-	LabelHash []byte `json:"label_hash,omitempty"`
+	// Hash stands for the values of Hashed; see SetSelection.
+	Hash []byte `json:"hash,omitempty"`
 	// Bytes is the size of the kept jobs' messages.
 	Bytes uint64 `json:"bytes,omitempty"`
 	// Letter is the last dead letter before the removal.

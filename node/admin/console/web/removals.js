@@ -104,7 +104,7 @@ export function removalPanel({ account, stream }, signal, refreshQueue) {
     h("p", { class: "facts" }, moment(r.time),
       ...Object.entries(r.selection ?? {}).map(([field, value]) =>
         h("span", {}, `${capital(field)} `, h("span", { class: "value" }, name(String(value))))),
-      r.label_names && h("span", {}, "Labels ", h("span", { class: "value" }, r.label_names.join(", "))),
+      r.hashed && h("span", {}, "By ", h("span", { class: "value" }, r.hashed.join(" and "))),
       r.kept > 0 && r.expires && h("span", {}, `Keeps ${integer(r.kept)}, and expires `, moment(r.expires)),
       r.undone && h("span", {}, `Resumed ${integer(r.resumed ?? 0)}`)),
     r.permanent && h("p", {}, `It cannot be undone, because ${r.permanent}.`),

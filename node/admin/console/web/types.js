@@ -125,7 +125,7 @@
  *   skip_failure_tasks?: boolean }} RemovalOptions
  * @typedef {{ number: string, action: string, time: string, expires?: string, selection?: Selection, removed: number, schedules?: number,
  *   kept: number, resumed?: number, omitted?: { count: number, why: string }[], permanent?: string, undone?: boolean,
- *   label_names?: string[], undoing?: boolean, error?: string }} Removal
+ *   hashed?: string[], undoing?: boolean, error?: string }} Removal
  * @typedef {{ removals: Removal[], older: number }} RemovalList
  * @typedef {{ position: number, type?: string, topic?: string, step?: string, text: string, is_string?: boolean, level?: string,
  *   time?: number, attempt?: number, from?: number, all?: boolean, reason?: string }} OutputLine
