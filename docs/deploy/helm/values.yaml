@@ -9,7 +9,7 @@ enabled: true
 image: registry.example.com/holdfast:latest
 imagePullSecrets: []
 
-# Three or more. Each stream is stored on three nodes.
+# Three or more. Each stream is stored on three nodes. While an autoscaler exists, an upgrade keeps its number.
 replicas: 3
 # The CPU request of a node, and its memory request and limit. A node budgets 90% of the memory.
 cpu: 500m

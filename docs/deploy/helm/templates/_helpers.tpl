@@ -36,6 +36,26 @@ app.kubernetes.io/name: {{ include "holdfast.name" $ }}
 {{- end }}
 {{- end }}
 
+{{/*
+The replicas of a workload, given the context, its kind, its name and its value. An upgrade keeps the number that an autoscaler has set.
+An autoscaler never scales up from 0, so the value applies after a restore.
+*/}}
+{{- define "holdfast.replicas" -}}
+{{- $root := index . 0 }}
+{{- $kind := index . 1 }}
+{{- $name := index . 2 }}
+{{- $replicas := index . 3 }}
+{{- $current := (lookup "apps/v1" $kind $root.Release.Namespace $name) | dig "spec" "replicas" 0 | int }}
+{{- if and $current (ne $current (int $replicas)) }}
+{{- range (lookup "autoscaling/v2" "HorizontalPodAutoscaler" $root.Release.Namespace "").items }}
+{{- if and (eq .spec.scaleTargetRef.kind $kind) (eq .spec.scaleTargetRef.name $name) }}
+{{- $replicas = $current }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if $root.Values.restore }}0{{ else }}{{ $replicas }}{{ end }}
+{{- end }}
+
 {{- define "holdfast.backupVolume" -}}
 - name: backups
   persistentVolumeClaim:

@@ -13,7 +13,7 @@ metadata:
   name: {{ $name }}
   {{- include "holdfast.namespace" $ }}
 spec:
-  replicas: {{ if .Values.restore }}0{{ else }}{{ $http.replicas }}{{ end }}
+  replicas: {{ include "holdfast.replicas" (list $ "Deployment" $name $http.replicas) }}
   selector:
     matchLabels: {app.kubernetes.io/name: {{ $name }}}
   template:

@@ -24,7 +24,7 @@ metadata:
   {{- include "holdfast.namespace" $ }}
 spec:
   serviceName: {{ include "holdfast.name" $ }}-peers
-  replicas: {{ if .Values.restore }}0{{ else }}{{ .Values.replicas }}{{ end }}
+  replicas: {{ include "holdfast.replicas" (list $ "StatefulSet" (include "holdfast.name" $) .Values.replicas) }}
   # With the default policy the second pod would wait for the first to be ready, which needs the second.
   podManagementPolicy: Parallel
   # With an explicit partition, a broken pod that you delete during a rollout returns with the new settings.
