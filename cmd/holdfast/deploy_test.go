@@ -145,12 +145,14 @@ func TestComposeFileStartsACluster(t *testing.T) {
 			Environment map[string]string `yaml:"environment"`
 			Grace       string            `yaml:"stop_grace_period"`
 			Memory      string            `yaml:"mem_limit"`
+			Ports       []string          `yaml:"ports"`
 		} `yaml:"services"`
 	}
 	if err := yaml.Unmarshal([]byte(deployFile(t, "compose.yaml")), &file); err != nil || len(file.Services) != 3 {
 		t.Fatalf("%d services, %v", len(file.Services), err)
 	}
 	names := slices.Sorted(maps.Keys(file.Services))
+	onLoopback := regexp.MustCompile(`^127\.0\.0\.1:\d+:4222 127\.0\.0\.1:\d+:8222$`)
 	for name, service := range file.Services {
 		env := variables(deployFile(t, "Dockerfile"))
 		for key, value := range service.Environment {
@@ -167,6 +169,9 @@ func TestComposeFileStartsACluster(t *testing.T) {
 		}
 		if cfg.Advertise != name || !slices.Equal(cfg.Join, names) || cfg.BootstrapExpect != len(names) {
 			t.Errorf("%s advertises %s, joins %v and expects %d", name, cfg.Advertise, cfg.Join, cfg.BootstrapExpect)
+		}
+		if ports := strings.Join(service.Ports, " "); !onLoopback.MatchString(ports) {
+			t.Errorf("%s publishes %q, want the ports of clients and of the console on the host's loopback", name, ports)
 		}
 	}
 }

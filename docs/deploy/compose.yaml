@@ -26,19 +26,19 @@ services:
     <<: *node
     hostname: n1
     command: [serve, --bind=0.0.0.0, --advertise=n1, --zone=a, --bootstrap-expect=3, "--join=n1,n2,n3"]
-    ports: ["127.0.0.1:4222:4222"]
+    ports: ["127.0.0.1:4222:4222", "127.0.0.1:8222:8222"]
     volumes: ["n1:/data"]
   n2:
     <<: *node
     hostname: n2
     command: [serve, --bind=0.0.0.0, --advertise=n2, --zone=b, --bootstrap-expect=3, "--join=n1,n2,n3"]
-    ports: ["127.0.0.1:4223:4222"]
+    ports: ["127.0.0.1:4223:4222", "127.0.0.1:8223:8222"]
     volumes: ["n2:/data"]
   n3:
     <<: *node
     hostname: n3
     command: [serve, --bind=0.0.0.0, --advertise=n3, --zone=c, --bootstrap-expect=3, "--join=n1,n2,n3"]
-    ports: ["127.0.0.1:4224:4222"]
+    ports: ["127.0.0.1:4224:4222", "127.0.0.1:8224:8222"]
     volumes: ["n3:/data"]
 
 volumes:
