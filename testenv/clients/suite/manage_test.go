@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // patientCalls keeps a program that gets little CPU time from giving up on its first connection.
@@ -64,7 +66,7 @@ func TestManagement(t *testing.T) {
 		}
 		if !b.inMemory {
 			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker, redrivesNoOtherJob,
-				keepsTheLimitOfAService, raisesTheCapOfAHistoryWithItsAge)
+				keepsTheLimitOfAService, raisesTheCapOfAHistoryWithItsAge, limitsAnUndoByState)
 		}
 		for i, play := range cases {
 			q.name = fmt.Sprint(prefix, "_", i)
@@ -116,6 +118,20 @@ func listsAndPurges(c *trial) {
 	c.manage("jobs", nil).is(list{listedJob("echo", "ready", 2)})
 	c.manage("purge", nil).is(1)
 	c.manage("schedules", nil).is(list{object{"name": "s", "task": "remote", "pattern": "@every 100h", "next": 3}})
+}
+
+// limitsAnUndoByState fails if a cancel sends no selection, and also if its selection lacks the state.
+func limitsAnUndoByState(c *trial) {
+	c.enqueue("echo", 1, nil)
+	c.enqueue("echo", 2, object{"delay_ms": 3_600_000})
+	c.manage("purge", nil).is(2)
+	c.manage("cancel", object{"state": "delayed"}).is(0)
+	c.server.request("$JS.API.JOB.UNDO."+c.queue, `{"removals":[1]}`)
+	c.until(func() error {
+		list := c.server.request("$JS.API.JOB.LIST."+c.queue, `{"view":"removals"}`)
+		return expect(decode[jsapi.JobListResponse](c.t, list).Removals[0].Undoing, false)
+	})
+	c.counts(object{"ready": 1})
 }
 
 func findsAUniqueJob(c *trial) {
