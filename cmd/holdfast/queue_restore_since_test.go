@@ -286,6 +286,29 @@ func TestARestoreOmitsTheRemovedJobsThatWereErased(t *testing.T) {
 	r.want(shell.ExitOK, "undo SHOP 1", "Resumed 1.", "Omitted 1: it was erased")
 }
 
+func TestARestoreFreesTheMessageIDsOfErasedTenants(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	send := func(tenant, want string) {
+		r.enqueue("digest", want, jsapi.HdrJobTenant, tenant, jsapi.HdrJobUnique, "ada", jsapi.HdrJobMessage, "chat 1",
+			jsapi.HdrJobID, "event")
+	}
+	send("returns", `"seq":1`)
+	r.tenant("erase SHOP returns --force")
+	for _, tenant := range []string{"returns", "leaves", "stays"} {
+		send(tenant, `"seq":`)
+	}
+	file := r.backUp()
+	r.tenant("erase SHOP leaves --force")
+	r.want(shell.ExitOK, "rm SHOP --force --permanent")
+	r.restore(shell.ExitOK, file)
+	r.wantCounts(2, 0)
+	send("returns", `"duplicate": true`)
+	send("stays", `"duplicate": true`)
+	send("leaves", `"seq":`)
+	r.wantCounts(3, 0)
+}
+
 func TestARestoreOmitsWhatWasErased(t *testing.T) {
 	t.Parallel()
 	r := startShop(t)

@@ -39,15 +39,17 @@ func (q *Queue) MustCatchUp() bool { return q != nil && q.restore.Phase != resto
 
 // CatchUp calls done once the queue has caught up. Its consumers, its history and its dead letters are loaded.
 func (q *Queue) CatchUp(marks erasure.Marks, done func()) {
-	q.stream.Yield(&catchUpOp{queue: q, marks: marks.After(q.restore.UndoneUpTo), done: done})
+	marks = marks.After(q.restore.UndoneUpTo)
+	q.stream.Yield(&catchUpOp{queue: q, marks: marks, tenants: marks.ByTag(), done: done})
 }
 
 // catchUpOp is one step of CatchUp.
 type catchUpOp struct {
 	plan.OpBase
-	queue *Queue
-	marks erasure.Marks
-	done  func()
+	queue   *Queue
+	marks   erasure.Marks
+	tenants map[erasure.TenantTag]int64 // see erasure.Marks.ByTag
+	done    func()
 }
 
 // Plan implements plan.Op.
@@ -91,7 +93,7 @@ func (o *catchUpOp) visitNext() (size int, found bool) {
 	case phase == restored.Records:
 		return o.visitHistory()
 	default:
-		return 0, o.clearErasedTenant()
+		return 0, o.eraseMessageIDs() || o.clearErasedTenant()
 	}
 }
 
@@ -185,6 +187,20 @@ func (o *catchUpOp) visitRecord(m *record.Message) {
 	if q := o.queue; q.control.EraseRecordIf(m, o.isErased) {
 		q.restore.Omitted.Records++
 	}
+}
+
+// eraseMessageIDs visits the next tenant that has sent messages with IDs to digests.
+func (o *catchUpOp) eraseMessageIDs() (found bool) {
+	q, state := o.queue, &o.queue.restore
+	tenant, found := q.digests.nextTenant(erasure.TenantTag(state.Next))
+	if !found {
+		return false
+	}
+	if o.tenants[tenant] > state.BackupTime {
+		q.digests.eraseIDs(tenant)
+	}
+	state.Next = uint64(tenant) + 1
+	return true
 }
 
 func (o *catchUpOp) clearErasedTenant() (found bool) {

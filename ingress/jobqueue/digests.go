@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/digest"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
@@ -39,9 +40,9 @@ func (d *digests) CheckLevel() *jsapi.Error {
 	return nil
 }
 
-func (d *digests) Earlier(name jobs.Name, message *digest.Message) (seq uint64) {
-	if key := message.Key(name); key != nil {
-		value, _ := d.ids.Get(key)
+func (d *digests) Earlier(message *digest.Message) (seq uint64) {
+	if message.Key != nil {
+		value, _ := d.ids.Get(message.Key)
 		seq, _ = binary.Uvarint(value)
 	}
 	return seq
@@ -56,7 +57,7 @@ func (d *digests) Living(name jobs.Name) *record.Message {
 	return q.plannedMessage(seq)
 }
 
-func (d *digests) Join(job *record.Message, name jobs.Name, message *digest.Message) *jsapi.Error {
+func (d *digests) Join(job *record.Message, message *digest.Message) *jsapi.Error {
 	index := controlIndex{d.queue}
 	if err := index.Admit(job.Seq, &jsapi.JobSignalRequest{Topic: message.Topic, Value: message.Value}); err != nil {
 		return err
@@ -64,7 +65,7 @@ func (d *digests) Join(job *record.Message, name jobs.Name, message *digest.Mess
 	if err := index.Send(job, message.Topic, "", message.Value); err != nil {
 		return jsapi.ErrStoreFailed(err.Error())
 	}
-	d.noteMessage(job.Seq, name, message)
+	d.noteMessage(job.Seq, message)
 	return nil
 }
 
@@ -72,16 +73,35 @@ func (d *digests) Start(seq uint64, message *digest.Message) {
 	q := d.queue
 	if q.plannedMessage(seq) != nil { // otherwise a limit of the queue has evicted it
 		_ = q.journals.Send(seq, message.Topic, "", message.Value, q.suspensions.stampArrival()) // the mailbox is empty
-		d.noteMessage(seq, q.readJob(seq).Unique, message)
+		d.noteMessage(seq, message)
 	}
 }
 
-func (d *digests) noteMessage(seq uint64, name jobs.Name, message *digest.Message) {
+func (d *digests) noteMessage(seq uint64, message *digest.Message) {
 	d.queue.journals.MarkDigest(seq)
-	if key := message.Key(name); key != nil {
-		d.ids.Put(key, binary.AppendUvarint(nil, seq))
+	if message.Key != nil {
+		d.ids.Put(message.Key, binary.AppendUvarint(nil, seq))
 	}
 }
+
+// nextTenant returns the first tenant from a tag on that has IDs of messages.
+func (d *digests) nextTenant(from erasure.TenantTag) (_ erasure.TenantTag, found bool) {
+	key := d.ids.first(from.Bytes())
+	if key == nil {
+		return 0, false
+	}
+	return erasure.TenantTag(binary.BigEndian.Uint64(key)), true
+}
+
+// eraseIDs deletes the IDs of a tenant's messages.
+func (d *digests) eraseIDs(tenant erasure.TenantTag) {
+	if next, found := d.nextTenant(tenant); found && next == tenant {
+		d.ids.deleteRange(tenant.Bytes(), (tenant + 1).Bytes())
+	}
+}
+
+// EraseMessageIDs implements control.Index.
+func (x controlIndex) EraseMessageIDs(tenant string) { x.queue.digests.eraseIDs(erasure.TagOf(tenant)) }
 
 // unread returns the unread messages of a stored digest by topic, or nil.
 func (d *digests) unread(seq uint64) map[string]int {

@@ -1,6 +1,7 @@
 package jobqueue
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -59,6 +60,25 @@ func (e *Enqueues) Put(id, outcomes []byte) {
 		e.updateTimer()
 	}
 	rows.Put(e.rowKey(list[len(list)-periodSize:], id), outcomes)
+}
+
+// first returns the lowest ID from one on, or nil.
+func (e *Enqueues) first(from []byte) (id []byte) {
+	for period := range slices.Chunk(e.readPeriods(), periodSize) {
+		end := binary.BigEndian.AppendUint32([]byte{e.kind}, binary.BigEndian.Uint32(period)+1)
+		key, _, found := e.queue.rows.Seek(e.rowKey(period, from), end)
+		if found && (id == nil || bytes.Compare(key[1+periodSize:], id) < 0) {
+			id = key[1+periodSize:]
+		}
+	}
+	return id
+}
+
+// deleteRange deletes the IDs with from ≤ ID < to.
+func (e *Enqueues) deleteRange(from, to []byte) {
+	for period := range slices.Chunk(e.readPeriods(), periodSize) {
+		e.queue.rows.DeleteRange(slices.Clone(e.rowKey(period, from)), e.rowKey(period, to))
+	}
 }
 
 // firstExpiry returns when the first of some periods may be deleted, or 0 if there is none.

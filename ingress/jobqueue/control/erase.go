@@ -112,6 +112,7 @@ func (o *bulkOp) eraseStep() uint64 {
 	e, step := &eraser{queue: o.queue}, &o.planned
 	if o.err == nil && o.queue.env.History.CheckErasable() == nil {
 		o.queue.env.History.EraseIDsOf(o.wanted.req.Tenant)
+		o.queue.env.Index.EraseMessageIDs(o.wanted.req.Tenant)
 	}
 	for n := 0; o.err == nil && len(step.left) > 0 && n < eraseStepJobs && e.bytes < plan.StepBytes; n++ {
 		var found bool

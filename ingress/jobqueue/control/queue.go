@@ -92,6 +92,8 @@ type Index interface {
 	Discard(subject string, seq uint64)
 	// EraseRemains removes what the queue keeps of a job that has left it, and returns about how many bytes that took.
 	EraseRemains(job *jsapi.JobInfo) (bytes uint64)
+	// EraseMessageIDs frees the IDs of the messages to a tenant's digests.
+	EraseMessageIDs(tenant string)
 }
 
 // History holds the planned records, errors and progress of a queue's jobs. See history.Queue for the methods.

@@ -96,6 +96,24 @@ func TestADigestGetsEachMessageOnce(t *testing.T) {
 	})
 }
 
+func TestErasingATenantFreesTheIDsOfItsMessages(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(_ *testing.T, n *node, disturb func()) {
+		event := func(tenant, id string) []string { return carrying("1", jsapi.HdrJobTenant, tenant, jsapi.HdrJobID, id) }
+		n.wantCarried(1, false, event("acme", "yesterday"))
+		pass(24 * time.Hour)
+		n.wantCarried(1, false, event("acme", "today"))
+		n.wantCarried(2, false, event("neighbour", "today"))
+		n.eraseTenant("acme")
+		disturb()
+		n.wantCarried(2, true, event("neighbour", "today"))
+		for _, duplicate := range []bool{false, true} {
+			n.wantCarried(3, duplicate, event("acme", "yesterday"))
+			n.wantCarried(3, duplicate, event("acme", "today"))
+		}
+	})
+}
+
 func TestAMessageIsConfirmedAfterItsCommitAndStoredOnce(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -25,6 +26,8 @@ const (
 type Message struct {
 	Topic string
 	Value []byte
+	// Key identifies a repeat of the message, and is nil if it has no ID. It begins with the erasure.TenantTag.
+	Key []byte
 
 	id []byte
 }
@@ -90,11 +93,10 @@ func checkOptions(header []byte) (problem string) {
 	return ""
 }
 
-// Key returns the hash by which the queue recognizes a repeat of the message to a unique name, or nil if it has no ID.
-func (m *Message) Key(unique jobs.Name) []byte {
-	if len(m.id) == 0 {
-		return nil
+// SetKey sets Key, for a message to a tenant's unique name.
+func (m *Message) SetKey(tenant string, unique jobs.Name) {
+	if len(m.id) > 0 {
+		sum := sha256.Sum256(slices.Concat(unique[:], m.id))
+		m.Key = append(erasure.TagOf(tenant).Bytes(), sum[:len(unique)]...)
 	}
-	sum := sha256.Sum256(slices.Concat(unique[:], m.id))
-	return sum[:len(unique)]
 }

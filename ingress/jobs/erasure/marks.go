@@ -45,6 +45,9 @@ type TenantTag uint64
 // TagOf returns the tag of a tenant.
 func TagOf(tenant string) TenantTag { return Tenant(tenant).tag() }
 
+// Bytes returns the tag as a part of a row's key.
+func (t TenantTag) Bytes() []byte { return binary.BigEndian.AppendUint64(nil, uint64(t)) }
+
 func (k Key) tag() TenantTag { return TenantTag(binary.BigEndian.Uint64(k[1:])) }
 
 // Marks has the time of the latest erasure of each key, in nanoseconds of cluster time.

@@ -94,7 +94,7 @@ const (
 
 	// Package jobqueue: the IDs of the messages of digests. A purge keeps them.
 	MessageIDPeriods = 168 // the periods that have rows
-	MessageID        = 169 // by period and hash
+	MessageID        = 169 // by period, tenant and hash
 
 	// Package failure. A purge deletes all but FailureTasks as one range.
 	FailureTasks      = 176 // the declarations

@@ -15,11 +15,11 @@ type Digests interface {
 	// CheckLevel returns an error if the cluster's feature level is too low for digests.
 	CheckLevel() *jsapi.Error
 	// Earlier returns the job that has got a message before, or 0.
-	Earlier(name jobs.Name, message *digest.Message) uint64
+	Earlier(message *digest.Message) uint64
 	// Living returns the job that has a unique name, or nil if there is none or it is dead.
 	Living(name jobs.Name) *record.Message
 	// Join adds a message to an existing job, unless a limit or a quota rejects it.
-	Join(job *record.Message, name jobs.Name, message *digest.Message) *jsapi.Error
+	Join(job *record.Message, message *digest.Message) *jsapi.Error
 	// Start adds a message to the job that its publish has just stored.
 	Start(seq uint64, message *digest.Message)
 }
@@ -46,7 +46,8 @@ func (o *Op) resolveDigest(s *plan.Stream) (stop bool) {
 		o.err = err
 		return true
 	}
-	if seq := digests.Earlier(name, o.message); seq != 0 {
+	o.message.SetKey(t.jobs.rules.TenantText(o.subject, o.header), name)
+	if seq := digests.Earlier(o.message); seq != 0 {
 		o.ack.Seq, o.ack.Duplicate = seq, true
 		return true
 	}
@@ -61,7 +62,7 @@ func (o *Op) resolveDigest(s *plan.Stream) (stop bool) {
 		o.err = t.checkNeverExpires(job, fmt.Sprintf("job %d, which has the unique name,", job.Seq))
 	}
 	if o.err == nil {
-		o.err = digests.Join(job, name, o.message)
+		o.err = digests.Join(job, o.message)
 	}
 	if o.err == nil {
 		o.ack.Seq = job.Seq
