@@ -3,6 +3,7 @@ package holdfast
 import (
 	"cmp"
 	"encoding/base64"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -60,6 +61,9 @@ func (m *memory) storeMessage(request *Request) error {
 	digest := m.jobs[job.seq-1]
 	if !digest.expires.IsZero() {
 		return rejectedf("job %d, which has the unique name, would expire by its %s, and drop its messages", job.seq, hdrTTL)
+	}
+	if labels := parseLabels(job.Header(hdrLabels)); !maps.Equal(digest.Labels.over(labels), labels) {
+		return rejectedf("job %d has other labels: give all messages of a digest the same labels", job.seq)
 	}
 	if _, err := m.deliverSignal(digest, message); err != nil {
 		return err

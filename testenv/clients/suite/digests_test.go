@@ -51,4 +51,13 @@ var digestCases = []parityCase{
 		c.until(func() error { return expect(decode[jobInfo](c.t, c.send("info", seq).ok()).State, "dead") })
 		c.send("result", seq).fails("dead", "unread messages", "not a workflow")
 	}},
+	{"a message needs the labels of its digest", func(c *trial) {
+		labelled := func(labels object) object {
+			return object{"task": "remote", "options": alert(1, object{"labels": labels})}
+		}
+		j := c.add(alert(1, object{"labels": object{"order": "17"}}))
+		c.send("enqueue", labelled(object{"order": "18"})).fails("rejected", "has other labels")
+		c.send("enqueue", object{"task": "remote", "options": alert(1, nil)}).fails("rejected", "has other labels")
+		c.send("enqueue", labelled(object{"order": "17", "site": "a"})).is(object{"seq": j.Seq, "duplicate": false})
+	}},
 }

@@ -514,6 +514,8 @@ export class FakeServer implements Transport, Leases {
     const stored = this.#store(job);
     if (stored.seq === undefined) return stored;
     const digest = this.jobs[stored.seq - 1]!;
+    if (Object.entries(labelsOf(digest.headers)).some(([name, value]) => labelsOf(job.headers)[name] !== value))
+      return { problem: `job ${digest.seq} has other labels: give all messages of a digest the same labels` };
     const problem =
       digest.expires < Infinity
         ? `job ${digest.seq}, which has the unique name, would expire by its Nats-TTL, and drop its messages`

@@ -247,6 +247,8 @@ class Memory(Connection):
         job, _ = self._store(subject, headers, payload)
         if job.expires < math.inf:
             raise Rejection(f"job {job.seq}, which has the unique name, would expire by its Nats-TTL, and drop its messages")
+        if not labels_of(job.headers).items() <= labels_of(headers).items():
+            raise Rejection(f"job {job.seq} has other labels: give all messages of a digest the same labels")
         job.journal.receive(message, self.now)
         job.journal.is_digest = job.always_finishes = True
         self._named[key] = job
