@@ -67,7 +67,7 @@ func (q memoryQueue) removeAll(request *apiRequest) (reply bulkReply, _ error) {
 	hasFailureTask := func(job *memoryJob) bool { return job.queue == q.name && job.onFailure != nil }
 	if purges && !request.Removal.SkipFailureTasks && slices.ContainsFunc(q.jobs, hasFailureTask) {
 		return reply, rejectedf("the queue has failure tasks, which a purge does not start: use cancel to start them, " +
-			"or purge with the option to skip failure tasks")
+			"or purge with the option skip_failure_tasks")
 	}
 	seqs := request.Seqs
 	if request.SecondPass != nil {

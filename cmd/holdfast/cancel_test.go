@@ -67,6 +67,7 @@ func TestOneCommandUndoesARemoval(t *testing.T) {
 	j.want(shell.ExitOK, "purge Q -f", "Removed 0 jobs", "Left 1 failure job")
 	j.want(shell.ExitOK, "info Q", "Removal 1 cancel, filter q.>: 2 jobs, kept until")
 	j.want(shell.ExitOK, "undo Q", "cancel, filter q.> 2 2 kept until")
+	j.job(shell.ExitOK, "info Q 1", "To undo holdfast queue undo Q 1")
 	for range 2 {
 		j.want(shell.ExitOK, "undo Q 1", "had 2 jobs. Resumed 2.")
 		j.wantSeqs("", 4, 5)

@@ -51,10 +51,13 @@ func DecodeReply(data []byte, reply any) error {
 	if err := errors.Join(json.Unmarshal(data, &status), json.Unmarshal(data, reply)); err != nil {
 		return fmt.Errorf("the reply %.100q is not one of the JetStream API: %w", data, err)
 	}
-	if status.Error != nil {
-		return status.Error
+	switch {
+	case status.Error == nil:
+		return nil
+	case status.Error.Reason == "unsupported":
+		return fmt.Errorf("%w; upgrade every node to the release of this program", status.Error)
 	}
-	return nil
+	return status.Error
 }
 
 func callStream[T any](ctx context.Context, c Client, verb jsapi.Verb, stream string, request any) (reply T, err error) {

@@ -2,6 +2,7 @@ package jobclient
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -105,5 +106,14 @@ func TestPairedStreamsNameEachOther(t *testing.T) {
 				t.Errorf("%+v as %s: %v", tt, kind, got)
 			}
 		}
+	}
+}
+
+func TestAnOlderNodesRejectionNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	const reply = `{"error":{"code":400,"err_code":10025,"reason":"unsupported","description":"unknown field"}}`
+	err := DecodeReply([]byte(reply), new(struct{}))
+	if _, ok := errors.AsType[*jsapi.Error](err); !ok || !strings.Contains(err.Error(), "upgrade every node") {
+		t.Errorf("the error is %v", err)
 	}
 }

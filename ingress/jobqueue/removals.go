@@ -115,7 +115,7 @@ func (r *removals) check(req *jsapi.JobBulkRequest, current *removal.Removal) *j
 			current.Number, current.Action)
 	case skipsFailureTasks && !options.SkipFailureTasks && r.queue.failures.tasks.Any():
 		problem = "the queue has failure tasks, which a purge does not start: use cancel to start them, or purge with " +
-			"the option to skip failure tasks"
+			"the option skip_failure_tasks"
 	case options.Total > jsapi.MaxRemovedJobs && r.whyPermanent(options) == "":
 		problem = fmt.Sprintf("a queue keeps at most %d removed jobs for an undo, and this would remove %d: "+
 			"select fewer, or make the removal permanent", jsapi.MaxRemovedJobs, options.Total)

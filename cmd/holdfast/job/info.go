@@ -122,6 +122,9 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	describeAttempts(job, row)
 	row("Backoff", job.Backoff)
 	row("Timeout", job.Timeout)
+	if job.Removal != 0 {
+		row("To undo", q.CommandLine("holdfast", "queue", "undo", q.name, strconv.FormatUint(job.Removal, 10)))
+	}
 	row("Redriven from", redrivenFrom(job))
 	row("Redriven as", q.describeSuccessor(ctx, job))
 	q.describeWorkflow(job, row)

@@ -83,7 +83,7 @@ export class FakeManagement {
   #remove(queue: QueueState, jobs: FakeJob[], { action, state, removal, children }: ManageRequest): number {
     const purges = action === "purge" && state !== "dead";
     if (purges && !removal?.skip_failure_tasks && queue.tasks.values().some(({ onFailure }) => onFailure)) {
-      const remedy = "use cancel to start them, or purge with the option to skip failure tasks";
+      const remedy = "use cancel to start them, or purge with the option skip_failure_tasks";
       throw new Error(`the queue has failure tasks, which a purge does not start: ${remedy}`);
     }
     const selected = jobs.filter((job) => job.end !== undefined || !job.failed || job.task === removal?.task);

@@ -86,7 +86,7 @@ class MemoryManagement:
         """Cancel or purge jobs, or delete their dead letters."""
         options, purges = request.get("removal", {}), request["action"] == "purge" and request["state"] != "dead"
         if purges and not options["skip_failure_tasks"] and self.has_failure_tasks(queue):
-            remedy = "use cancel to start them, or purge with the option to skip failure tasks"
+            remedy = "use cancel to start them, or purge with the option skip_failure_tasks"
             raise Rejection(f"the queue has failure tasks, which a purge does not start: {remedy}")
         jobs = [self.jobs[seq - 1] for seq in reversed(request["seqs"])]
         jobs = [job for job in jobs if job.ended or not job.failure_of or job.subject == f"{queue}.{options['task']}"]
