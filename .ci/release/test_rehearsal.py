@@ -231,6 +231,19 @@ class TestInstallByName:
         (project.directory / "hello.go").write_text(read_code_block("guide/go.md", "`hello.go`"))
         run_first_job(project, checkout, "bin/holdfast", "go", "run", "hello.go")
 
+    def test_go_library_from_an_untagged_commit(self, project: Shell, checkout: Checkout) -> None:
+        remote = project.directory.with_name("untagged.git")
+        project.run("git", "clone", "--quiet", "--bare", "--no-tags", checkout.directory, remote)
+        project.fetch_modules_from(remote)
+        commit = checkout.shell.run("git", "rev-parse", "HEAD")
+        commands = read_code_block("reference/packages.md", "For the Go library")
+        project.run("go", "mod", "init", "example.com/shop")
+        project.run("bash", "-ec", commands.replace("REPOSITORY", remote.as_uri()).replace("COMMIT", commit))
+        assert project.run("go", "list", "-m", GO_LIBRARY).endswith(commit[:12])
+        (project.directory / "hello.go").write_text(read_code_block("guide/go.md", "`hello.go`"))
+        shutil.unpack_archive(next(checkout.dist.glob("*.tar.gz")), project.directory)
+        run_first_job(project, checkout, str(next(project.directory.glob("holdfast_*/holdfast"))), "go", "run", "hello.go")
+
     def test_go_from_a_clone_of_main(self, project: Shell, registries: Registries) -> None:
         """The clone has no tags, and there is no network, so the library can only come from the clone itself."""
         project.run("git", "clone", "--quiet", "--no-tags", f"file://{registries.remote}", "holdfast")

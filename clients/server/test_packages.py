@@ -105,6 +105,22 @@ class Project:
                 self.run("sh", "-ec", manual_commands("With pnpm"))
             self.run(installer, "add", *tarballs)
 
+    def run_first_job(self, server: list[str | Path], *program: str) -> None:
+        """Run a program beside a throwaway node, which must then stop cleanly at a signal."""
+        arguments = [*server, "dev", "--free-ports", "--json"]
+        with subprocess.Popen(arguments, cwd=self.dir, env=self.env, stdout=subprocess.PIPE) as node:
+            try:
+                assert node.stdout
+                report = json.loads(node.stdout.readline())
+                self.env["NATS_URL"] = report["url"]
+                (self.dir / "hello.py").write_text(HELLO_PYTHON)
+                (self.dir / "hello.mjs").write_text(HELLO_NODE)
+                assert self.run(*program) == "Hello, Ada"
+            finally:
+                node.send_signal(signal.SIGTERM)
+        assert node.returncode == 0
+        assert not Path(report["dir"]).exists()
+
     def reinstall_from_lock_file(self, installer: str, *options: str) -> None:
         shutil.rmtree(self.dir / "node_modules")
         self.run(installer, *(["ci"] if installer == "npm" else ["install", "--frozen-lockfile"]), *options)
@@ -210,9 +226,9 @@ def test_pnpm_needs_only_the_tarball_of_its_platform(project: Project, stand_ins
     assert project.run("pnpm", "exec", "holdfast") in pack.PLATFORMS
 
 
-def manual_commands(heading: str, name: str = "reference/packages.md") -> str:
+def manual_commands(heading: str, name: str = "reference/packages.md", block: int = 1) -> str:
     page = (CHECKOUT / "docs" / name).read_text()
-    return page.split(f"# {heading}\n")[1].split("```sh\n")[1].split("```")[0]
+    return page.split(f"# {heading}\n")[1].split("```sh\n")[block].split("```")[0]
 
 
 @pytest.mark.parametrize("linker", ["pnp", "node-modules"])
@@ -229,26 +245,22 @@ def test_yarn_runs_the_server_and_passes_on_a_signal(project: Project, empty_reg
     (project.dir / "package.json").write_text('{"type": "module"}')
     project.run("sh", "-ec", manual_commands("With Yarn"))
     assert "two words" in project.run("yarn", "holdfast", "two words", code=2)
-    arguments = ["yarn", "holdfast", "dev", "--free-ports", "--json"]
-    with subprocess.Popen(arguments, cwd=project.dir, env=project.env, stdout=subprocess.PIPE) as yarn:
-        try:
-            assert yarn.stdout
-            report = json.loads(yarn.stdout.readline())
-            project.env["NATS_URL"] = report["url"]
-            (project.dir / "hello.mjs").write_text(HELLO_NODE)
-            assert project.run("yarn", "node", "hello.mjs") == "Hello, Ada"
-        finally:
-            yarn.send_signal(signal.SIGTERM)
-    assert yarn.returncode == 0
-    assert not Path(report["dir"]).exists()
+    project.run_first_job(["yarn", "holdfast"], "yarn", "node", "hello.mjs")
 
 
-def test_pnpm_installs_the_library_from_git(project: Project) -> None:
+@pytest.mark.parametrize("installer", ["pip", "pnpm", "npm"])
+def test_a_library_from_git_runs_a_job_on_the_server_of_the_archive(project: Project, installer: str) -> None:
+    pip, _, pnpm = manual_commands("Libraries from git").partition("\n")
+    commands = {"pip": f".venv/bin/{pip}", "pnpm": pnpm, "npm": manual_commands("Libraries from git", block=2)}[installer]
     commit = project.run("git", "-C", CHECKOUT, "rev-parse", "HEAD")
-    _pip, _, commands = manual_commands("Libraries from git").partition("\n")
-    project.env["npm_config_ignore_scripts"] = "false"
+    program = ["node", "hello.mjs"]
+    if installer == "pip":
+        project.run(sys.executable, "-m", "venv", ".venv")
+        program = [".venv/bin/python", "hello.py"]
+    (project.dir / ".npmrc").write_text("audit=false\n")  # the library's build is a script
     project.run("sh", "-ec", commands.replace("REPOSITORY", CHECKOUT.as_uri()).replace("COMMIT", commit))
-    assert project.run("node", "-p", 'typeof require("@holdfast-mq/client").Holdfast') == "function"
+    shutil.unpack_archive(next(DIST.glob("*.tar.gz")), project.dir)
+    project.run_first_job([next(project.dir.glob("holdfast_*/holdfast"))], *program)
 
 
 def test_the_libraries_install_alone_for_windows(project: Project) -> None:
