@@ -83,6 +83,17 @@ func TestWorkerGuide(t *testing.T) {
 	checkOrder(t, startCluster(t, 1).runGuide(t, "docs/guide/workers.md"), "HELLO", "shipped as T1")
 }
 
+func TestPartitioningGuide(t *testing.T) {
+	t.Parallel()
+	const guide = "docs/operations/partitioning.md"
+	dir := t.TempDir()
+	config := filepath.Join(dir, "nats.conf")
+	check(t, os.WriteFile(config, []byte(onlyBlock(t, guide, "hcl")), 0o600))
+	serve, commands, _ := strings.Cut(commandsOf(t, guide, ""), "\n")
+	flags := strings.Fields(strings.Replace(serve, "nats.conf", config, 1))[2:]
+	checkOrder(t, startClusterIn(t, dir, 1, flags...).runScript(t, commands, "NATS_TIMEOUT=1m"), `{"stream":"PART`, `"seq":1}`)
+}
+
 func TestPlainNATSGuide(t *testing.T) {
 	t.Parallel()
 	const guide = "docs/guide/plain-nats.md"

@@ -46,6 +46,7 @@ func inEachShell(t *testing.T, run func(t *testing.T, shellFormat string)) {
 // `make first-job` tests those of the server. The middleware guide's program then takes the place of the first job.
 func TestReadmeFirstJob(t *testing.T) {
 	t.Parallel()
+	const middleware = "docs/guide/middleware.md"
 	dir, c := t.TempDir(), startCluster(t, 1)
 	runGo(t, "../..", `mkdir "$CLONE"
 		tar -c clients/go bin/dist/holdfast_mq-*.whl bin/dist/holdfast-mq-client-*.tgz | tar -xC "$CLONE"`,
@@ -68,13 +69,13 @@ func TestReadmeFirstJob(t *testing.T) {
 			script := install + `printf %s "$FIRST" >` + name + "\n" + command + `printf %s "$SECOND" >` + name + "\n" + command
 			cmd := exec.CommandContext(bounded(t), "bash", "-ec", script)
 			cmd.Dir = project
-			cmd.Env = append(os.Environ(), "NATS_URL="+c.url, "FIRST="+program, "SECOND="+middlewareBlock(t, language),
+			cmd.Env = append(os.Environ(), "NATS_URL="+c.url, "FIRST="+program, "SECOND="+onlyBlock(t, middleware, language),
 				"npm_config_prefer_offline=true", "npm_config_audit=false")
 			out, err := cmd.CombinedOutput()
 			if err != nil {
 				t.Fatalf("%s: %v\n%s", script, err, out)
 			}
-			checkOrder(t, string(out), "Hello, Ada\n", middlewareBlock(t, "text"))
+			checkOrder(t, string(out), "Hello, Ada\n", onlyBlock(t, middleware, "text"))
 		})
 	}
 }
@@ -86,14 +87,12 @@ func readPage(t *testing.T, path string) string {
 	return string(page)
 }
 
-// middlewareBlock returns the middleware guide's only block in a language.
-func middlewareBlock(t *testing.T, language string) string {
+// onlyBlock returns a page's only block in a language.
+func onlyBlock(t *testing.T, path, language string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/guide/middleware.md")
-	check(t, err)
-	blocks := regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	blocks := regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(readPage(t, path), -1)
 	if len(blocks) != 1 {
-		t.Fatalf("the middleware guide has %d blocks of %s, want 1", len(blocks), language)
+		t.Fatalf("%s has %d blocks of %s, want 1", path, len(blocks), language)
 	}
 	return blocks[0][1]
 }

@@ -149,6 +149,13 @@ func TestTypeScriptTutorial(t *testing.T) {
 			"--outfile="+bundle)
 		p.prints(t, "1\n", bundle)
 	})
+	t.Run("the worker of a service", func(t *testing.T) {
+		p.server.holdfast(t, "queue", "add", "EMAILS")
+		p.server.holdfast(t, "job", "add", "EMAILS", "notify", `{"to": "ada"}`)
+		worker := p.write(t, "notifier.mts", firstMatch(t, "docs/operations/queues.md", "(?s)## Services\n.*?```ts\n(.*?)```"))
+		startLogging(t, p.command(t, "node", worker), "notified ada")
+		checkOrder(t, p.server.holdfast(t, "queue", "info", "EMAILS"), "notifier")
+	})
 	t.Run("process", p.testProcess)
 	t.Run("test node", p.testTestNode)
 	t.Run("production", p.testInProduction)

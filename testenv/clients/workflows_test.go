@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,12 +12,38 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 )
 
-// The commands of the outbox guide work from top to bottom.
+// outboxProgram surrounds the outbox guide's function.
+const outboxProgram = `
+import sys, time, psycopg
+from holdfast_mq import Holdfast
+
+queue = Holdfast().queue("ORDERS")
+
+@queue.task("ship")
+def ship(number: int) -> str:
+    return f"shipped {number}"
+
+%s
+with psycopg.connect(sys.argv[1]) as db:
+    place_order(db, 8, "desk")
+    while db.execute("SELECT FROM holdfast_outbox").rowcount:
+        time.sleep(0.05)
+with queue.worker():
+    print(ship.handle(id="ship-8").result())
+`
+
+// The commands of the outbox guide work from top to bottom. Its function in Python then uses their tables.
 func TestOutboxGuide(t *testing.T) {
 	t.Parallel()
 	c, db := startCluster(t, 1), startPostgres(t)
-	checkOrder(t, c.runGuide(t, "docs/guide/outbox.md", "DATABASE_URL="+db.URL(), "MORE_PATH="+db.Bin),
+	const guide = "docs/guide/outbox.md"
+	checkOrder(t, c.runGuide(t, guide, "DATABASE_URL="+db.URL(), "MORE_PATH="+db.Bin),
 		"COMMIT", "ship-7", "order 7", "Stopped after relaying 1 row")
+	c.holdfast(t, "job", "cancel", "ORDERS", "ship-7")
+	c.start(t, nil, "outbox", "--postgres", db.URL())
+	c.env = []string{"PYTHONPATH=../../clients/python/src"}
+	program := fmt.Sprintf(outboxProgram, onlyBlock(t, guide, "python"))
+	checkOrder(t, c.run(t, cmp.Or(os.Getenv("PYTHON"), "python3"), "-c", program, db.URL()), "shipped 8")
 }
 
 // sumScript hangs at the child HANG_AT.
