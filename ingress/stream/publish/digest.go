@@ -59,8 +59,9 @@ func (o *Op) resolveDigest(s *plan.Stream) (stop bool) {
 	case t.lowOnDisk():
 		o.err = jsapi.ErrLowDiskSpace()
 	case !jobs.LabelsIn(o.header).Match(jobs.LabelsIn(job.Header)):
-		o.err = jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("job %d, which has the unique name, has other labels, and a "+
-			"cancel by those would drop this message: give all messages of a digest the same labels", job.Seq))
+		o.err = jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+			"job %d, which has the unique name, has other labels, and a cancel by those would drop this message: "+
+				"give all messages of a digest the same labels", job.Seq))
 	default:
 		o.err = t.checkNeverExpires(job, fmt.Sprintf("job %d, which has the unique name,", job.Seq))
 	}
