@@ -11,8 +11,9 @@ from ._unset import accepts, parts
 
 def restore(read: Callable[[bytes], Any], data: bytes) -> Any:
     """Read JSON that may have marks. A validator does not expect a default, so it sees only those that have changed."""
-    if len(pieces := _marks.split(data)) == 1:
+    if not _marks.is_marked(data):
         return read(data)
+    pieces = data.split(_marks.MARK)
     sparse = b"".join(pieces[::2])
     try:
         value = read(sparse)

@@ -39,16 +39,11 @@ def finish(data: bytes) -> bytes:
     return data.replace(_CLOSE, MARK)
 
 
-def split(data: bytes) -> list[bytes]:
-    """Return the unmarked and the marked pieces of JSON in turn. Indented JSON may contain the mark by chance."""
-    pieces = data.split(MARK) if b"\t" in data and b"\n" not in data else [data]
-    return pieces if len(pieces) % 2 else [data]
-
-
 def is_marked(data: bytes) -> bool:
-    return len(split(data)) > 1
+    """Indented JSON may contain the mark by chance."""
+    return MARK in data and b"\n" not in data and data.count(MARK) % 2 == 0
 
 
 def without_marked(data: bytes) -> bytes:
     """Return the JSON of the argument `part` of `mark`."""
-    return b"".join(split(data)[::2])
+    return b"".join(data.split(MARK)[::2]) if is_marked(data) else data
