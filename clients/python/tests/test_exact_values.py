@@ -149,6 +149,7 @@ def outcome(route: str, kind: Any, value: Any) -> tuple[Any, list[Any]]:
 def plain_outcome(route: str, kind: Any, value: Any) -> tuple[Any, list[Any]]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(_exact, "encode", lambda *_: None)
+        patch.setattr(_exact, "are_defaults", lambda *_: False)
         patch.setattr(_codec._shapes._Validated, "read", _codec.Shape.read)
         patch.setattr(_codec._shapes.Arguments, "read", _codec.Shape.read)
         return outcome(route, kind, value)

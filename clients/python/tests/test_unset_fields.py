@@ -3,6 +3,7 @@
 import json
 from dataclasses import dataclass
 from typing import Annotated, Any, Literal
+from unittest.mock import Mock
 from uuid import UUID, uuid4
 
 import pydantic
@@ -185,6 +186,34 @@ def store(kind: Any, value: Any) -> bytes:
 
 def read(kind: Any, data: bytes) -> Any:
     return _codec.read(shape_of(kind), Guard(), "it", data)
+
+
+EUROS, DOLLARS = model(currency=(str, "EUR")), model(currency=(str, "USD"))
+EURO = {"amount": 1, "currency": "EUR"}
+
+
+@pytest.mark.parametrize(
+    ("second", "wanted", "is_encoded_again"),
+    [
+        (EUROS, EUROS(amount=1), False),
+        (EUROS | None, EUROS(amount=1), False),
+        (DOLLARS, DOLLARS(**EURO), True),
+        (DOLLARS | None, DOLLARS(**EURO), True),
+        (dict[str, Any] | None, EURO, True),
+        (Any, EURO, True),
+        (Annotated[str, pydantic.BeforeValidator(lambda quote: quote.get("currency", ""))], "EUR", True),
+    ],
+)
+def test_each_class_of_a_value_decides_whether_a_default_has_changed(
+    second: Any, wanted: Any, is_encoded_again: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    before = model(first=(EUROS, ...), second=(list[EUROS], ...))
+    after = model(first=(EUROS, ...), second=(list[second], ...))
+    data = store(before, before(amount=1, first=EUROS(amount=1), second=[EUROS(amount=1)]))
+    encode = Mock(wraps=_codec._json.encode_natively)
+    monkeypatch.setattr(_codec._json, "encode_natively", encode)
+    got = read(after, data).second[0]
+    assert (getattr(got, "__dict__", got), encode.called) == (getattr(wanted, "__dict__", wanted), is_encoded_again)
 
 
 def test_a_field_that_has_lost_its_default_gets_the_stored_one() -> None:

@@ -131,7 +131,9 @@ def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
 
 
 def _decode(shape: Shape, data: bytes, loose: bool = False) -> Any:
-    return _defaults.restore((lambda text: shape.decode(loads(text), True)) if loose else shape.read, data)
+    if loose:
+        return _defaults.restore(lambda text: shape.decode(loads(text), True), data)
+    return _defaults.restore(shape.read, data, shape)
 
 
 def _rebuild(shape: Shape, data: bytes) -> Any:

@@ -4,12 +4,13 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from . import _json, _marks
+from . import _exact, _json, _marks
 from ._json import is_model
+from ._shapes import ANY, Shape
 from ._unset import accepts, parts
 
 
-def restore(read: Callable[[bytes], Any], data: bytes) -> Any:
+def restore(read: Callable[[bytes], Any], data: bytes, shape: Shape = ANY) -> Any:
     """Read JSON that may have marks. A validator does not expect a default, so it sees only those that have changed."""
     if not _marks.is_marked(data):
         return read(data)
@@ -22,7 +23,8 @@ def restore(read: Callable[[bytes], Any], data: bytes) -> Any:
             return mark_unset(read(data), data)
         raise
     with contextlib.suppress(Exception):
-        if _json.encode_natively(value) == b"".join(pieces):
+        has_defaults = all(_exact.are_defaults(shape, members) for members in set(pieces[1::2]))
+        if has_defaults or _json.encode_natively(value) == b"".join(pieces):
             return value
     part, has_changed = _json.loads(sparse), False
     for owner, members, unset, supplied in list(_objects(value, part, _json.loads(data), _json_of(value))):

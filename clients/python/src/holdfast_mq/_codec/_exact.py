@@ -48,6 +48,29 @@ def encode(shape: Shape, value: object) -> bytes | None:
     return data if is_exact else None
 
 
+@_json.cached
+def are_defaults(shape: Shape, members: bytes) -> bool:
+    """Report whether a shape still gives marked members these defaults. It can tell only for models without validators."""
+    stored, shapes = _json.loads(b"{%b}" % members.strip(b",")), [shape]
+    for part in shapes:
+        kinds, inner = _certain_types(part), part.inner
+        if _json.is_model_class(part.kind) and kinds and part.kind.model_config.get("extra") != "allow":
+            fields, columns = _json.model_fields(part.kind), _model_columns(part.kind)
+            has_changed = any(not _has_default(fields[name], stored[name]) for name in stored.keys() & fields)
+            if has_changed or any(has_validator for *_, has_validator in columns):
+                return False
+            inner = [column[1] for column in columns]
+        if not (inner or (kinds and all(map(_is_leaf, kinds)))):
+            return False
+        shapes += [other for other in inner if other not in shapes]
+    return True
+
+
+def _has_default(field: Any, plain: object) -> bool:
+    is_constant = not field.is_required() and field.default_factory in (None, list)
+    return is_constant and repr(_json.to_plain(field.get_default(call_default_factory=True))) == repr(plain)
+
+
 class _Defaulted(NamedTuple):
     """The column of a field that is unset in some models."""
 
@@ -193,15 +216,15 @@ def _certain_types(shape: Shape) -> dict[type, Any]:
         case _shapes._Exact() | _shapes._Converted() if kind in _CERTAIN_LEAVES or _is_plain_enum(kind):
             return {kind: shape, int: shape} if kind is float else {kind: shape}
         case _shapes._Collection() if kind is list:
-            return {list: shape._items[0]}
+            return {list: shape.inner[0]}
         case _shapes._Mapping() if kind is dict and shape._key in (_TEXT, ANY):
             return {dict: shape._item}
         case _shapes._Record() if _is_plain_dataclass(kind):
             return {kind: shape}
         case _shapes._Validated() if _json.is_model_class(kind) and _is_plain_model(kind):
             return {kind: shape}
-        case _shapes.Union() if len(shape._members) == 2 and type(None) in kind.__args__:
-            return _certain_types(shape._members[0]) | _certain_types(shape._members[1])
+        case _shapes.Union() if len(shape.inner) == 2 and type(None) in kind.__args__:
+            return _certain_types(shape.inner[0]) | _certain_types(shape.inner[1])
     return dict.fromkeys(_JSON_TYPES, ANY) if shape is ANY else {}
 
 

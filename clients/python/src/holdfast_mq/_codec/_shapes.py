@@ -13,7 +13,7 @@ import sys
 import types
 import typing
 from collections import abc
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import PurePath
@@ -64,6 +64,9 @@ def located(name: object, error: ValueError) -> ValueError:
 
 class Shape:
     """The base class is the shape of `Any`, whose values arrive as plain JSON."""
+
+    inner: Sequence[Shape] = ()
+    """The members of a union, the items of a collection, or the parameters of a function."""
 
     def __init__(self, kind: Any, *, plain: bool = False) -> None:
         self.kind = kind
@@ -244,12 +247,12 @@ class _Alias(Shape):
 class _Collection(_Instance):
     def __init__(self, kind: Any, args: tuple[Any, ...]) -> None:
         self._fixed = kind is tuple and bool(args) and args[-1] is not ...
-        self._items = [shape_of(arg) for arg in (args if self._fixed else args[:1] or [Any])]
+        self.inner = [shape_of(arg) for arg in (args if self._fixed else args[:1] or [Any])]
         self._make = kind if not inspect.isabstract(kind) else set if issubclass(kind, abc.Set) else list
-        super().__init__(kind, plain=kind is list and self._items[0].plain)
+        super().__init__(kind, plain=kind is list and self.inner[0].plain)
 
-    def _shapes(self, count: int) -> list[Shape]:
-        return self._items if self._fixed else self._items * count
+    def _shapes(self, count: int) -> Sequence[Shape]:
+        return self.inner if self._fixed else [*self.inner] * count
 
     def json_kinds(self) -> list[str] | None:
         return ["array"]
@@ -288,7 +291,7 @@ class _Collection(_Instance):
                 yield from shape.compare_part(i, before, after, extended)
 
     def _compare_set(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
-        members, shape = {item: item for item in got}, self._items[0]
+        members, shape = {item: item for item in got}, self.inner[0]
         for item in sent:
             if not shape.accepts(item):
                 yield from shape.compare(item, None, extended)
@@ -530,13 +533,13 @@ class _Validated(Shape):
 
 class Union(Shape):
     def __init__(self, kind: Any) -> None:
-        self._members = [shape_of(arg) for arg in typing.get_args(kind)]
+        self.inner = [shape_of(arg) for arg in typing.get_args(kind)]
         self._scalars = {scalar for scalar in SCALARS if scalar in typing.get_args(kind)}
-        self._has_rivals = sum(not isinstance(member, _Exact) for member in self._members) > 1
-        super().__init__(kind, plain=all(member.plain for member in self._members))
+        self._has_rivals = sum(not isinstance(member, _Exact) for member in self.inner) > 1
+        super().__init__(kind, plain=all(member.plain for member in self.inner))
 
     def json_kinds(self) -> list[str] | None:
-        return _join_kinds(member.json_kinds() for member in self._members)
+        return _join_kinds(member.json_kinds() for member in self.inner)
 
     def decode(self, value: Any, loose: bool = False) -> Any:
         """Decode the member that fits best, and among equals the first."""
@@ -544,7 +547,7 @@ class Union(Shape):
             return value
         fits: list[tuple[tuple[int, int], Any]] = []
         problems = []
-        for member in self._members:
+        for member in self.inner:
             if isinstance(member, _Mapping) and any(not lost and not isinstance(fit, dict) for (lost, _), fit in fits):
                 continue  # a dict fits every object, but an earlier class that only adds its defaults is what was meant
             try:
@@ -564,14 +567,14 @@ class Union(Shape):
         raise unknown[0] if unknown else ValueError("; or ".join(map(str, problems)))
 
     def _construct(self, value: Any) -> Any:
-        members = [member for member in self._members if not (isinstance(value, dict) and member.has_other_tag(value))]
+        members = [member for member in self.inner if not (isinstance(value, dict) and member.has_other_tag(value))]
         built = [candidate for member in members if (candidate := member._construct(value)) is not value]
         return min(built, key=lambda candidate: _misfit(value, candidate), default=value)
 
     def ambiguity(self, value: Any) -> Iterator[Change]:
         """Yield a change if the JSON is exactly that of several classes."""
         classes = set()
-        for member in self._members:
+        for member in self.inner:
             with contextlib.suppress(ValueError):
                 if is_record(decoded := member.decode(value)) and not any(_misfit(value, decoded)):
                     classes.add(type(decoded))
@@ -582,10 +585,10 @@ class Union(Shape):
             yield Change(harm, summary, f"{summary}; give each a field with its own Literal")
 
     def accepts(self, value: Any) -> bool:
-        return any(member.accepts(value) for member in self._members)
+        return any(member.accepts(value) for member in self.inner)
 
     def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
-        members = [m for m in self._members if m.accepts(sent)] or [m for m in self._members if m.accepts(got)] or [ANY]
+        members = [m for m in self.inner if m.accepts(sent)] or [m for m in self.inner if m.accepts(got)] or [ANY]
         if len(members) == 1:
             yield from members[0].compare(sent, got, extended)
             return
@@ -600,7 +603,7 @@ class Arguments(Shape):
 
     def __init__(self, shapes: dict[str, Shape], required: set[str], rest: str) -> None:
         super().__init__(dict, plain=all(shape.plain for shape in shapes.values()))
-        self._shapes, self._required, self._rest = shapes, required, rest
+        self._shapes, self._required, self._rest, self.inner = shapes, required, rest, [*shapes.values()]
         self._models = {name: s.kind for name, s in shapes.items() if name != rest and _json.is_model_class(s.kind)}
 
     def decode(self, value: Any, loose: bool = False) -> Any:
