@@ -11,6 +11,10 @@ func TestTenPythonAgentsWithSubAgentsShareADefaultWorker(t *testing.T) {
 	runSupportDesk(t, "ten-agents")
 }
 
+func TestAnUndoRepeatsNoToolThatFinishedInItsThread(t *testing.T) {
+	runSupportDesk(t, "undo", "--ack-wait=3s")
+}
+
 func TestPythonAgentsAreKilledAfterEveryAppend(t *testing.T) {
 	if os.Getenv("AGENT_KILLS") != "1" {
 		t.Skip("each kill waits for a lease to expire; run make agent-kills")

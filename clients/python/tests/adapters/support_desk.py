@@ -87,7 +87,7 @@ class Desk:
     async def plainly(self) -> dict[str, Any]:
         raise NotImplementedError
 
-    async def lead(self, delegate: Callable[[], Awaitable[str]]) -> str:
+    async def lead(self, delegate: Callable[[], Awaitable[str] | str]) -> str:
         """Run another durable agent, whose only tool is `delegate`."""
         raise NotImplementedError
 
@@ -128,7 +128,7 @@ class PydanticDesk(Desk):
 
         return await self._run(lambda _: [HandleDeferredToolCalls(decide)])
 
-    async def lead(self, delegate: Callable[[], Awaitable[str]]) -> str:
+    async def lead(self, delegate: Callable[[], Awaitable[str] | str]) -> str:
         model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=self._client))
         return (await pydantic_ai.Agent(model, name="lead", tools=[delegate], capabilities=[Durable()]).run("lead")).output
 
@@ -184,7 +184,7 @@ class OpenAIDesk(Desk):
             result = await agents.Runner.run(agent, state)
         return self._outcome(result.final_output, ticket, result.context_wrapper.usage)
 
-    async def lead(self, delegate: Callable[[], Awaitable[str]]) -> str:
+    async def lead(self, delegate: Callable[[], Awaitable[str] | str]) -> str:
         model = agents.OpenAIResponsesModel("mock", self._client)
         return (await run(agents.Agent("lead", model=model, tools=[agents.function_tool(delegate)]), "lead")).final_output
 

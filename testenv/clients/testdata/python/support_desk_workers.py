@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -42,6 +43,32 @@ async def lead(job: Job) -> str:
         return json.dumps(await job.amap("desk", [desk.call()]))
 
     return await DESKS[framework](mock.url, record).lead(delegate)
+
+
+@queue.workflow("payer")
+async def payer(job: Job) -> str:
+    def delegate() -> str:
+        record(("call", "delegate", None))
+        if len(log.read_text().splitlines()) == 1:
+            queue.purge(state="running")
+            while not job.stopped:
+                time.sleep(0.01)
+            time.sleep(0.3)  # a cancel would reach the handler meanwhile
+        return "paid"
+
+    return await DESKS[framework](mock.url, lambda _: None).lead(delegate)
+
+
+def undo() -> None:
+    """The queue is purged while a `def` tool runs."""
+    with mock, queue.worker():
+        job = payer.enqueue()
+        while (info := job.info()).state != "cancelled":
+            assert info.state in ("ready", "running"), info
+            time.sleep(0.05)
+        subprocess.run(["holdfast", "queue", "undo", "DESK", "1"], check=True)
+        assert job.result() == "Delegated."
+    assert len(log.read_text().splitlines()) == 1
 
 
 def answer_asks_until_done(jobs: Sequence[Handle[Any]]) -> None:
@@ -122,4 +149,4 @@ def kills() -> None:
     print(f"{count.value} kills repeated {calls - len(plain_events) - 2} calls that were in flight")
 
 
-{"ten-agents": ten_agents, "kills": kills}[test]()
+{"ten-agents": ten_agents, "kills": kills, "undo": undo}[test]()

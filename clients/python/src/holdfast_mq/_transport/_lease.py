@@ -50,6 +50,8 @@ class Lease:
     """The monotonic time at which its pull was sent."""
     is_ahead = False
     abandoned = False
+    tool_threads = 0
+    """How many `def` tools of an agent are running."""
     cause: Cause | None = None
     on_stop: Callable[[], object] | None = None
     """Called on the connection's loop when `cause` is set."""
@@ -79,6 +81,11 @@ class Lease:
     def backlog(self) -> int:
         """How many jobs its delivery has left in the queue."""
         return int(self.ack.rpartition(b".")[2])
+
+    @property
+    def defers_cancel(self) -> bool:
+        """A cancel cannot stop the thread of a tool, so it lets the tool's step be saved."""
+        return self.cause is Cause.CANCELLED and self.tool_threads > 0
 
     def start(self) -> None:
         """Start the timeout, in the handler's thread."""

@@ -173,7 +173,9 @@ class LoopGuard:
         self._answered = True
 
     def _cancel(self, lease: Lease) -> None:
-        if task := self._started.get(lease):
+        if lease.defers_cancel:
+            _io.call_later(self.loop, 0.05, lambda: self._cancel(lease))
+        elif task := self._started.get(lease):
             task.cancel((lease.cause or Cause.BLOCKED).value)
 
     def _is_late(self, lease: Lease, now: float) -> bool:

@@ -305,6 +305,8 @@ class WorkflowRun:
             wait.decode(entry)
 
     async def unwind(self) -> None:
+        while self._link._lease.defers_cancel:
+            await _io.acall(asyncio.sleep(LINGER_TIME))
         if self._unwinding:
             return
         self._unwinding = True

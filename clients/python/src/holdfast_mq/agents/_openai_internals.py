@@ -8,7 +8,7 @@ from typing import Any
 import agents
 from agents.models._persistent_reasoning import has_persistent_reasoning as has_persistent_reasoning
 from agents.models.fake_id import FAKE_RESPONSES_ID
-from agents.tool import _DEFAULT_FAILURE_HANDLED_ATTR, _invoke_function_tool_with_metadata
+from agents.tool import _DEFAULT_FAILURE_HANDLED_ATTR, _SYNC_FUNCTION_TOOL_MARKER, _invoke_function_tool_with_metadata
 from agents.tool_context import ToolContext
 from agents.usage import _derive_missing_response_total, _extract_raw_usage_snapshot, _response_usage_to_usage
 from agents.util._approvals import evaluate_function_tool_approval
@@ -34,6 +34,10 @@ async def invoke(tool: agents.FunctionTool, context: ToolContext[Any], arguments
     """Call a tool within its timeout. Also report whether the output is the SDK's text for an error."""
     result = await _invoke_function_tool_with_metadata(function_tool=tool, context=context, arguments=arguments)
     return result.output, result.is_sdk_generated_error
+
+
+def runs_in_thread(tool: agents.FunctionTool) -> bool:
+    return bool(getattr(tool.on_invoke_tool, _SYNC_FUNCTION_TOOL_MARKER, False))
 
 
 def mark_as_error(context: ToolContext[Any]) -> None:

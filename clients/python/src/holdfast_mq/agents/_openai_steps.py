@@ -16,7 +16,18 @@ from ..errors import PermanentError
 from . import _openai_internals as internals
 from ._identity import put_off
 from ._openai_edits import apply_edit
-from ._steps import AgentRun, Settings, agent_run, current_run, in_step, not_durable, step, too_large_for_model, workflow_job
+from ._steps import (
+    AgentRun,
+    Settings,
+    agent_run,
+    current_run,
+    in_step,
+    not_durable,
+    step,
+    too_large_for_model,
+    tool_call,
+    workflow_job,
+)
 from ._values import pack, unpack
 
 Agents = Sequence[agents.Agent[Any]]
@@ -110,9 +121,10 @@ def _invoke_as_branch(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], 
 
 
 def _invoke_as_step(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], str], Awaitable[Any]]:
-    async def save(context: ToolContext[Any], arguments: str) -> dict[str, Any]:
+    async def save(run: AgentRun, context: ToolContext[Any], arguments: str) -> dict[str, Any]:
         try:
-            output, is_error = await internals.invoke(tool, context, arguments)
+            with tool_call(run.job, in_thread=internals.runs_in_thread(tool)):
+                output, is_error = await internals.invoke(tool, context, arguments)
         except (agents.ModelBehaviorError, agents.UserError) as error:
             raise PermanentError(f"{type(error).__name__}: {error}") from error
         return {"output": _pack_output(tool, output)} | ({"is_error": True} if is_error else {})
@@ -123,7 +135,7 @@ def _invoke_as_step(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], st
             arguments = apply_edit(run, context) or arguments
             label = f"{tool.name}:{context.tool_call_id}"
             saved = await step(
-                run.job, label, lambda: save(context, arguments), context=context.context, if_too_large=_as_error
+                run.job, label, lambda: save(run, context, arguments), context=context.context, if_too_large=_as_error
             )
             output, is_error = unpack(saved["output"]), "is_error" in saved
         else:

@@ -154,6 +154,16 @@ def warn_in_plain_task() -> None:
         job.task._warn_once("agent", f"{problem}; declare the handler with queue.workflow")
 
 
+@contextlib.contextmanager
+def tool_call(job: Job, *, in_thread: bool) -> Iterator[None]:
+    """Surround the call of a tool, so that the undo of a purge does not repeat one that has finished in its thread."""
+    job._lease.tool_threads += in_thread
+    try:
+        yield
+    finally:
+        job._lease.tool_threads -= in_thread
+
+
 def too_large_for_model(size: int, error_text: str | None) -> str:
     """Return the error that the model gets in place of a tool's outcome which cannot be saved."""
     if error_text is not None:

@@ -45,6 +45,7 @@ from ._steps import (
     not_durable,
     step,
     too_large_for_model,
+    tool_call,
     warn_in_plain_task,
     workflow_job,
 )
@@ -247,7 +248,8 @@ class _Backend(engine.JournalCallableOperationBackend[None]):
             nonlocal has_run
             has_run = True
             try:
-                return await body()
+                with tool_call(_job(), in_thread=any(getattr(part, "is_async", None) is False for part in cache_key)):
+                    return await body()
             except Exception as error:
                 if isinstance(operation_id, _MODEL_OPERATIONS) and (failure := _save_model_error(error)):
                     raise failure from error
