@@ -3,6 +3,7 @@
 import itertools
 import json
 from typing import Any
+from unittest.mock import AsyncMock
 
 import agents
 import pydantic_ai
@@ -14,6 +15,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 from support_desk import client_of
 
 from holdfast_mq import current_job
+from holdfast_mq._workflow._workflow_run import WorkflowRun
 from holdfast_mq.agents.openai import durable, run
 from holdfast_mq.agents.pydantic_ai import Durable
 
@@ -194,3 +196,15 @@ def test_an_edit_reaches_one_sub_agent_and_its_guardrail(h: Harness, mock: MockM
     h.run(main, lambda args: args["note"] == "left" or {"approved": True, "args": {"amount": 7}})
     assert sorted(till.paid) == sorted(guarded) == [2, 7]
     assert [request.prompt for request in mock.requests if "instead" in json.dumps(request.body)] == ["right"]
+
+
+@pytest.mark.parametrize("framework", ["pydantic", "openai"])
+def test_an_agent_that_awaits_an_approval_does_not_seem_busy(
+    h: Harness, mock: MockModel, framework: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    parked = AsyncMock(return_value=False)
+    monkeypatch.setattr(WorkflowRun, "park", parked)
+    till = Till(mock)
+    script(mock, [["x", "y"], ["z"]])
+    h.run(getattr(till, framework))
+    assert (sorted(till.paid), parked.called) == ([1, 2, 3], False)

@@ -103,7 +103,7 @@ class Activity:
         return False
 
     def _visit(self, task: Any) -> None:
-        modules, function = [""], ""
+        modules, function, graph = [""], "", None
         variables: Mapping[str, Any] = {}
         values: list[Any] = []
         for frame in _frames(task.get_coro()):
@@ -111,6 +111,7 @@ class Activity:
             modules.append(frame.f_globals.get("__name__", ""))
             self.busy |= modules[-1] == "asyncio.tasks" and variables.get("timeout") is not None
             values += variables.values()
+            graph = variables["self"] if frame.f_code.co_qualname == "_GraphIterator.iter_graph" else graph
         self._todo += [t for value in values if type(value).__name__ == "TaskGroup" for t in getattr(value, "_tasks", ())]
         owner = variables.get("self")
         self._variables.append((owner, values))
@@ -119,6 +120,8 @@ class Activity:
         elif modules[-1] == "asyncio.tasks" and function == "_wait":
             self._todo += variables["fs"]
             self.detached += variables["fs"]
+        elif graph and "anyio.streams.memory" in modules:  # Pydantic AI awaits the tasks of its nodes through a stream
+            self._todo += graph.task_group._tasks
         elif isinstance(owner, asyncio.Lock | asyncio.Semaphore):
             self.locks.append(owner)
         elif modules[-1] in ("asyncio.locks", "asyncio.queues"):
