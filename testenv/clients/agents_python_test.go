@@ -15,6 +15,10 @@ func TestAnUndoRepeatsNoToolThatFinishedInItsThread(t *testing.T) {
 	runSupportDesk(t, "undo", "--ack-wait=3s")
 }
 
+func TestACancelInterruptsTheStepOfAToolInAThread(t *testing.T) {
+	runSupportDesk(t, "undo-step", "--ack-wait=3s")
+}
+
 func TestPythonAgentsAreKilledAfterEveryAppend(t *testing.T) {
 	if os.Getenv("AGENT_KILLS") != "1" {
 		t.Skip("each kill waits for a lease to expire; run make agent-kills")

@@ -25,6 +25,7 @@ mock = MockModel()
 mock.scripts = SCRIPTS
 directory = tempfile.TemporaryDirectory()
 log = Path(directory.name, "events")
+returned: list[int] = []
 
 
 def record(event: Event) -> None:
@@ -54,7 +55,10 @@ async def payer(job: Job) -> str:
             while not job.stopped:
                 time.sleep(0.01)
             time.sleep(0.3)  # a cancel would reach the handler meanwhile
-        return "paid"
+        try:
+            return job.step("receipt", str, "paid") if test == "undo-step" else "paid"
+        finally:
+            returned.append(job.seq)
 
     return await DESKS[framework](mock.url, lambda _: None).lead(delegate)
 
@@ -68,7 +72,8 @@ def undo() -> None:
             time.sleep(0.05)
         subprocess.run(["holdfast", "queue", "undo", "DESK", "1"], check=True)
         assert job.result() == "Delegated."
-    assert len(log.read_text().splitlines()) == 1
+    assert len(log.read_text().splitlines()) == (2 if test == "undo-step" else 1)  # a step interrupts the tool
+    assert len(returned) == len(log.read_text().splitlines())
 
 
 def answer_asks_until_done(jobs: Sequence[Handle[Any]]) -> None:
@@ -149,4 +154,4 @@ def kills() -> None:
     print(f"{count.value} kills repeated {calls - len(plain_events) - 2} calls that were in flight")
 
 
-{"ten-agents": ten_agents, "kills": kills, "undo": undo}[test]()
+{"ten-agents": ten_agents, "kills": kills, "undo": undo, "undo-step": undo}[test]()

@@ -306,6 +306,7 @@ class WorkflowRun:
 
     async def unwind(self) -> None:
         while self._link._lease.defers_cancel:
+            self._interrupt_steps_in_threads()  # or a tool would wait for this, in a durable call
             await _io.acall(asyncio.sleep(LINGER_TIME))
         if self._unwinding:
             return
