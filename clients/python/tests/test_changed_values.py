@@ -3,6 +3,7 @@
 import dataclasses
 import enum
 import itertools
+import math
 import os
 import random
 from collections import OrderedDict, defaultdict, deque
@@ -82,6 +83,10 @@ class Upload:
     data: bytes
 
 
+class Measurement(pydantic.BaseModel):
+    row: dict[str, Any]
+
+
 def cached() -> Cached:
     value = Cached()
     value.hits = 3
@@ -102,6 +107,8 @@ def cached() -> Cached:
         (defaultdict[str, int], defaultdict(int, a=1), {"a": 1}, "defaultdict would arrive as dict"),
         (HasOrder, Charge(7), {"order": 7}, "Charge would arrive as dict"),
         (float, 2**60 + 1, float(2**60), "int would arrive as float"),
+        (Measurement, Measurement(row={"a": [{"b": math.nan}]}), Measurement(row={"a": [{"b": None}]}), "row: a: "),
+        (Measurement, Measurement(row={"a": -math.inf}), Measurement(row={"a": None}), "row: a: "),
         (bytes, "text", "text", "stays plain JSON"),
         (bytes, "no base64", "no base64", "expected bytes; the value stays plain JSON"),
         (timedelta, None, None, "expected timedelta"),
@@ -112,7 +119,7 @@ def test_a_changed_value_travels(
 ) -> None:
     if sent is None and route == "result":
         sent = got = "soon"
-    if route == "argument" and kind in (list[Charge], Cached, Cents, float):
+    if route == "argument" and kind in (list[Charge], Cached, Cents, float, Measurement):
         with pytest.raises(InvalidError, match=change):
             carry(route, kind, sent, strict=False)
         assert not caplog.messages

@@ -8,6 +8,7 @@ import enum
 import functools
 import inspect
 import json
+import math
 import reprlib
 import sys
 import types
@@ -128,6 +129,8 @@ class Shape:
             yield from self._compare_accepted(sent, got, extended)
         elif extended and (change := without_json(sent)):
             yield change
+        elif self.kind is Any:
+            yield from _lost_numbers(sent, got)
 
     def compare_part(self, name: object, sent: Any, got: Any, extended: bool) -> Iterable[Change]:
         if type(sent) in SCALARS and type(sent) is type(got) and sent == got:
@@ -765,6 +768,19 @@ def _field_names(kind: Any) -> Iterable[str]:
     if dataclasses.is_dataclass(kind):
         return [field.name for field in dataclasses.fields(kind) if field.init]
     return getattr(kind, "model_fields", None) or getattr(kind, "_fields", None) or ()
+
+
+def _lost_numbers(sent: Any, got: Any) -> Iterator[Change]:
+    """Yield each NaN and infinity that arrives as None, as it does in a model's `Any`."""
+    pairs = [(sent, got)]
+    for before, after in pairs:
+        if after is None:
+            if isinstance(before, float) and not math.isfinite(before):
+                yield changed(float(before), None, False)
+        elif type(after) is dict and isinstance(before, dict):
+            pairs += zip(before.values(), after.values(), strict=False)
+        elif type(after) is list and isinstance(before, _COLLECTIONS):
+            pairs += zip(before, after, strict=False)
 
 
 def _misfit(value: Any, decoded: Any) -> tuple[int, int]:
