@@ -90,6 +90,8 @@ func TestOneCommandUndoesARemoval(t *testing.T) {
 	j.want(shell.ExitFailed, "edit Q --keep-removed 0s", "keeps for an undo")
 	j.want(shell.ExitOK, "edit Q --keep-removed 0s -f", "3d -> 0s")
 	j.add("q.a")
+	j.want(shell.ExitFailed, "purge Q", "This is permanent, because the queue's setting")
+	j.job(shell.ExitFailed, "cancel Q --all", "This is permanent, because the queue's setting")
 	j.want(shell.ExitOK, "purge Q -f", "cannot be undone, because the queue's setting")
 }
 

@@ -73,6 +73,12 @@ func (c Client) Removals(ctx context.Context, queue string, from uint64) (all []
 	}
 }
 
+// WhyPermanent returns why a removal that began now could not be undone, or "".
+func (c Client) WhyPermanent(ctx context.Context, queue string) (string, error) {
+	page, err := c.ListJobs(ctx, queue, jsapi.JobListRequest{View: jsapi.JobViewRemovals, Limit: 1})
+	return page.Permanent, err
+}
+
 // Undo resumes the jobs of some removals, waits until that has finished, and returns those removals. The undo continues if
 // ctx ends before. progress, which may be nil, is called while it waits.
 func (c Client) Undo(

@@ -91,7 +91,7 @@ func (r *removals) Open(req *jsapi.JobBulkRequest) (*removal.Removal, *jsapi.Err
 		current.Action = req.Action
 		current.SetSelection(options.Selection, q.stream.Config().JobQueue())
 		current.Time = time.Unix(0, q.now()).UTC()
-		current.Permanent = r.whyPermanent(options)
+		current.Permanent = r.WhyPermanent(options)
 		if q.group.Features.Current() >= removal.Level {
 			r.store.Add(current)
 		}
@@ -116,7 +116,7 @@ func (r *removals) check(req *jsapi.JobBulkRequest, current *removal.Removal) *j
 	case skipsFailureTasks && !options.SkipFailureTasks && r.queue.failures.tasks.Any():
 		problem = "the queue has failure tasks, which a purge does not start: use cancel to start them, or purge with " +
 			"the option skip_failure_tasks"
-	case options.Total > jsapi.MaxRemovedJobs && r.whyPermanent(options) == "":
+	case options.Total > jsapi.MaxRemovedJobs && r.WhyPermanent(options) == "":
 		problem = fmt.Sprintf("a queue keeps at most %d removed jobs for an undo, and this would remove %d: "+
 			"select fewer, or make the removal permanent", jsapi.MaxRemovedJobs, options.Total)
 	default:
@@ -125,8 +125,8 @@ func (r *removals) check(req *jsapi.JobBulkRequest, current *removal.Removal) *j
 	return jsapi.WithText(jsapi.CodeBadRequest, problem)
 }
 
-// whyPermanent returns why a new removal keeps no jobs, or "".
-func (r *removals) whyPermanent(options *jsapi.RemovalOptions) string {
+// WhyPermanent implements control.Removals.
+func (r *removals) WhyPermanent(options *jsapi.RemovalOptions) string {
 	switch q := r.queue; {
 	case options.Permanent:
 		return "it was requested as permanent"

@@ -128,6 +128,7 @@ type JobListResponse struct {
 	// Limits and Values are the result of JobViewLimits.
 	Limits []LimitInfo      `json:"limits,omitempty"`
 	Values []LimitValueInfo `json:"values,omitempty"`
-	// Removals is the page of JobViewRemovals.
-	Removals []JobRemoval `json:"removals,omitempty"`
+	// Removals is the page of JobViewRemovals. Permanent is why a new removal would keep no jobs, or "".
+	Removals  []JobRemoval `json:"removals,omitempty"`
+	Permanent string       `json:"permanent,omitempty"`
 }

@@ -135,6 +135,7 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 	case req.View == jsapi.JobViewLimits:
 		return o.limitSource()
 	case req.View == jsapi.JobViewRemovals:
+		o.page.Permanent = o.queue.env.Removals.WhyPermanent(new(jsapi.RemovalOptions))
 		return o.removalSource
 	case req.View == jsapi.JobViewAsks:
 		return o.askSource(s)

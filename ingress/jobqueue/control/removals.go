@@ -18,6 +18,8 @@ type Removals interface {
 	// Open returns the removal of a request for one step, and adds it if it is new. Close follows its last job.
 	Open(req *jsapi.JobBulkRequest) (*removal.Removal, *jsapi.Error)
 	Close(current *removal.Removal)
+	// WhyPermanent returns why a new removal keeps no jobs, or "".
+	WhyPermanent(options *jsapi.RemovalOptions) string
 	// Spares reports whether a job is a failure job that a removal does not name.
 	Spares(m *record.Message, options *jsapi.RemovalOptions) bool
 	// IsDead reports whether a stored job is dead. It reads no rows unless some job is.

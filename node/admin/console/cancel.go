@@ -20,6 +20,8 @@ type cancelEffects struct {
 	FailureTasks []string `json:"failure_tasks"`
 	// Parents are those of the jobs that have not ended. One that stays sees its child fail, which no undo takes back.
 	Parents []string `json:"parents"`
+	// Permanent is why no removal could be undone, or "".
+	Permanent string `json:"permanent,omitempty"`
 }
 
 func (a *api) previewCancel(ctx context.Context, q url.Values) (any, error) {
@@ -45,7 +47,10 @@ func (a *api) previewCancel(ctx context.Context, q url.Values) (any, error) {
 		}
 	}
 	delete(parents, 0)
-	effects.Parents, err = a.findUnfinished(ctx, t, parents)
+	if effects.Parents, err = a.findUnfinished(ctx, t, parents); err != nil {
+		return nil, err
+	}
+	effects.Permanent, err = a.client(t.Account).WhyPermanent(ctx, t.Stream)
 	return effects, err
 }
 

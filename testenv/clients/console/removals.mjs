@@ -77,5 +77,13 @@ export async function removals(t, browser) {
     await press(page, "Removals");
     await sees(page, "Nothing to undo");
   });
+
+  await t.test("the dialog says beforehand that the queue would keep nothing", async () => {
+    await addQueue("UNKEPT", "--keep-removed", "0s");
+    await js.publish("unkept.mail", "{}");
+    await page.goto(queue.replace("TOURS", "UNKEPT"));
+    await press(page, "Purge all");
+    await sees(dialog, "This is permanent, because the queue's setting");
+  });
   await close();
 }

@@ -334,7 +334,7 @@ export function purgeJobs(queue) {
       const schedules = scope.chosen().everything ? all : [];
       seqs = merge(jobs, schedules);
       patch(summary, `Found: ${byState(found.groups) || "no jobs"}. Later jobs are not affected.`, all.length > schedules.length && ` This leaves ${plural(all.length, "schedule")}.`,
-        scope.chosen().permanent ? " It cannot be undone." : " You can undo it afterwards.");
+        scope.chosen().permanent ? " It cannot be undone." : " Unless it is permanent, you can undo it afterwards.");
       if (seqs.length === 0) return "";
       await effects.count(seqs, closed);
       return `Purge ${jobsAndSchedules(jobs.length, schedules.length)}`;

@@ -47,6 +47,7 @@ export function cancelOptions({ account, stream }, purges) {
           ...tasks.flatMap((task, i) => [i > 0 && ", ", h("strong", {}, name(task))]), purges ? " will not run" : " will run",
           !purges && found.children > 0 ? ", and may undo work while children that are not cancelled continue." : "."),
         parents > 0 && h("p", {}, `This fails a child of ${plural(parents, "other job")}, which may act on that failure for good.`),
+        found.permanent && h("p", {}, h("strong", {}, "This is permanent"), `, because ${found.permanent}.`),
         partial && h("p", { class: "muted" }, `Only the first ${integer(Math.min(seqs.length, maxCounted))} jobs were checked for children and failure tasks.`));
     },
   };

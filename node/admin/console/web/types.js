@@ -119,7 +119,7 @@
  *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
  *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[], undone?: Choice[],
  *   accepted?: boolean, rejected?: string, removal?: Removal, failure_jobs?: number, stopping?: string[] }} Outcome
- * @typedef {{ children: number, bound: number, failure_tasks: string[], parents: string[] }} CancelEffects
+ * @typedef {{ children: number, bound: number, failure_tasks: string[], parents: string[], permanent?: string }} CancelEffects
  * @typedef {{ state?: string, task?: string, filter?: string, tenant?: string, key?: string, labels?: Record<string, string> }} Selection
  * @typedef {{ token?: string, more?: boolean, total?: number, selection?: Selection, permanent?: boolean, everything?: boolean,
  *   skip_failure_tasks?: boolean }} RemovalOptions
