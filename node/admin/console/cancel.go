@@ -47,7 +47,8 @@ func (a *api) previewCancel(ctx context.Context, q url.Values) (any, error) {
 		}
 	}
 	delete(parents, 0)
-	if effects.Parents, err = a.findUnfinished(ctx, t, parents); err != nil {
+	effects.Parents, err = a.findUnfinished(ctx, t, parents)
+	if err != nil {
 		return nil, err
 	}
 	effects.Permanent, err = a.client(t.Account).WhyPermanent(ctx, t.Stream)
