@@ -26,6 +26,11 @@ func (a *Account) SendFenced(subject string, header, body []byte) {
 	a.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true})
 }
 
+// SendStatus implements consumer.Sender.
+func (a *Account) SendStatus(inbox string, header []byte) bool {
+	return a.Post(&ports.Outgoing{Subject: inbox, Header: header, Fenced: true})
+}
+
 // RequestFenced implements consumer.PushSender.
 func (a *Account) RequestFenced(subject, reply string, header []byte) {
 	a.Post(&ports.Outgoing{Subject: subject, Reply: reply, Header: header, Fenced: true})

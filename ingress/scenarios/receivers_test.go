@@ -157,6 +157,31 @@ func TestDeliveriesThatReachedNobodyAreTakenBack(t *testing.T) {
 	}
 }
 
+func TestAStatusDoesNotHideALostDelivery(t *testing.T) {
+	t.Parallel()
+	// The first pull gets a delivery and the status "Batch Completed", and the second one two deliveries.
+	for received, want := range [][]uint64{{1, 2, 3}, {2, 3}, {2, 3}, {3}, nil} {
+		pull := func(nodes ...*node) {
+			pullThrough("worker", `{"batch":1,"max_bytes":100000}`, nodes...)
+			pullThrough("worker", `{"batch":2,"max_bytes":100000}`, nodes...)
+		}
+		onEachKind(t, func(_ *testing.T, n *node, r *fakeReceivers) {
+			pull(n)
+			r.end("worker", uint64(received))
+			pass(time.Second)
+			n.wantFirstAttempts(want...)
+		})
+		onTwoNodes(t, "hub2", func(n1, n2 *node, route, client *fakeReceivers) {
+			n1.fill(3)
+			pull(n1, n2)
+			route.end("worker", 5)
+			client.end("worker", uint64(received))
+			pass(time.Second)
+			n1.wantFirstAttempts(want...)
+		})
+	}
+}
+
 func TestDeliveriesThatReachedNobodyOnAnotherNodeAreTakenBack(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

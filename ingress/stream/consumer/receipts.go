@@ -30,7 +30,7 @@ type Receivers interface {
 //
 // The end of a subscription alone proves nothing, because a fetch unsubscribes while its messages are being worked on.
 // But the hub counts the messages of each subscription, and they arrive in order: if the count is short by n, the last
-// n reached nobody. Other messages to the inbox can only hide a loss.
+// n reached nobody. The statuses of pulls are expected too. Other messages to the inbox can only hide a loss.
 type receipts struct {
 	e     *Scheduler
 	out   Receivers
@@ -46,7 +46,7 @@ type receipt struct {
 	flushed int // how many of sent precede the running flush
 }
 
-// sentMessage is one message to a subscription. Only a coalesced one has other deliveries.
+// sentMessage is one message to a subscription. Only a coalesced one has other deliveries. The zero value is a status.
 type sentMessage struct {
 	delivery
 
@@ -56,8 +56,13 @@ type sentMessage struct {
 
 type delivery struct{ seq, consumerSeq uint64 }
 
+func (m *sentMessage) isStatus() bool { return m.c == nil }
+
 // takeBack takes back all deliveries of a message that reached nobody.
 func (m *sentMessage) takeBack() {
+	if m.isStatus() {
+		return
+	}
 	m.c.takeBack(m.seq, m.consumerSeq)
 	for _, d := range m.others {
 		m.c.takeBack(d.seq, d.consumerSeq)
@@ -72,7 +77,7 @@ func (e *Scheduler) receiptsOf(out Receivers) *receipts {
 	return e.receipts[out]
 }
 
-// expect returns the receipt of a subscription. It is called before a delivery is sent.
+// expect returns the receipt of a subscription. It is called before a message is sent.
 func (rs *receipts) expect(subscription any, inbox string) *receipt {
 	if rs.open == nil {
 		rs.open, rs.since = make(map[any]*receipt), time.Now()

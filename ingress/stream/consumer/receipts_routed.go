@@ -27,6 +27,12 @@ type routedReceipt struct {
 
 // followRoute checks later whether deliveries reached their worker on another node.
 func (e *Scheduler) followRoute(subscription any, r receipt) {
+	for len(r.sent) > 0 && r.sent[len(r.sent)-1].isStatus() {
+		r.sent = r.sent[:len(r.sent)-1]
+	}
+	if len(r.sent) == 0 {
+		return
+	}
 	if len(e.routed) == 0 {
 		e.Later(routedDelay, e.checkRouted)
 	}

@@ -155,8 +155,21 @@ func (c *consumer) sendStatus(act *deliver.Action) {
 	case c.set.scheduler.Term.Check() != nil:
 	case act.Reply != "":
 		c.set.out.RequestFenced(act.To, act.Reply, act.Header)
+	case c.cfg.IsPush() || c.cfg.AckPolicy == jsapi.AckNone:
+		c.set.out.SendStatus(act.To, act.Header)
 	default:
-		c.set.out.SendFenced(act.To, act.Header, nil)
+		c.sendCountedStatus(act.To, act.Header)
+	}
+}
+
+// sendCountedStatus notes a status in the receipt of its subscription, so that it is not mistaken for a later delivery.
+func (c *consumer) sendCountedStatus(to string, header []byte) {
+	var expected *receipt
+	if subscription, _ := c.set.out.FindReceiver(to); subscription != nil {
+		expected = c.set.scheduler.receiptsOf(c.set.out).expect(subscription, to)
+	}
+	if c.set.out.SendStatus(to, header) && expected != nil {
+		expected.sent = append(expected.sent, sentMessage{})
 	}
 }
 

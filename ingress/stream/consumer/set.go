@@ -33,6 +33,8 @@ type Sender interface {
 	Send(subject string, header, body []byte)
 	// SendFenced sends a message that only a leader may send, now or never. The caller must just have checked the lease.
 	SendFenced(subject string, header, body []byte)
+	// SendStatus is SendFenced for the status of a pull. It reports whether the link has accepted the status.
+	SendStatus(inbox string, header []byte) bool
 	// NoResponders replies that subject has no responders. The caller has just checked the lease.
 	NoResponders(subject, reply string)
 	// Deliver sends a stored message to an inbox. See ingress.Link.
