@@ -103,6 +103,8 @@ func (o *operator) checkRepair(w way, targets, before family) {
 			o.violate("a redrive fails although the job finishes", "%v", end)
 		case end.State == jsapi.JobDone:
 			o.facts = append(o.facts, "outcome: a redriven job is done")
+		case end.Seq != m.Seq && end.isCancelled() && slices.ContainsFunc(end.ancestors(), (*member).hasEndedItsChildren):
+			o.facts = append(o.facts, "outcome: an ancestor finishes before a redriven job that it does not need")
 		case len(causes) == 0 && !o.overridden && explains:
 			o.violate("a redrive is refused without a true reason", "%v", end)
 		case len(causes) == 0 && !o.overridden:
@@ -246,7 +248,7 @@ func (o *operator) checkComplete(m *member, all family) {
 		if len(children) == 0 { // the only child was a duplicate, so the job with its unique name stands in for it
 			children = all.filter(func(other *member) bool { return other.unique == name })
 		}
-		done := children.filter(func(c *member) bool { return c.State == jsapi.JobDone })
+		done := children.filter((*member).hasReturned)
 		isStep := s.do == "step" || s.do == "bug"
 		if (isStep && !ran) || (s.do == "map" && len(done) < len(s.children)) {
 			o.violate("a job is done without its work", "%v lacks %s", m, name)

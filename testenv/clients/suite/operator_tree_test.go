@@ -64,6 +64,7 @@ type tree struct {
 	prefix      string
 	firstSeq    uint64
 	deleted     []uint64                  // the dead letters that the operator has deleted
+	deletedJobs []uint64                  // the jobs that it has deleted as messages
 	purged      map[uint64]*jsapi.JobInfo // see recall
 	replaceable bool                      // the root has a unique name, and so has each only child
 	approving   bool                      // waits for an approval get it
@@ -453,6 +454,9 @@ func (t *tree) snapshot() (jobs family) {
 		if slices.Contains(t.deleted, info.DeadSeq) {
 			info.DeadSeq = 0
 		}
+		if slices.Contains(t.deletedJobs, seq) && info.State == jsapi.JobDone {
+			info.State = jsapi.JobCancelled // the ack of its run has changed its record, but not its batches
+		}
 		m := &member{name: decode[struct{ Value string }](t.t, info.Data).Value, parent: bySeq[info.Parent]}
 		t.locked(func() { m.code, m.unique = t.plots[m.name], t.uniques[m.name] })
 		_, m.task, _ = strings.Cut(info.Subject, ".")
@@ -487,6 +491,12 @@ func (m *member) isCancelled() bool     { return m.State == jsapi.JobCancelled }
 func (m *member) hasLetter() bool       { return m.State == jsapi.JobDead && m.DeadSeq != 0 }
 func (m *member) isUnfinished() bool    { return m.isLive() || m.hasLetter() }
 func (m *member) cancelsChildren() bool { return strings.HasPrefix(m.task, cancelsTask) }
+
+// hasReturned is also true of a cancelled job whose handler has returned before it learned of the cancel.
+func (m *member) hasReturned() bool { return m.State == jsapi.JobDone || m.Finished }
+
+// hasEndedItsChildren reports whether a job is done, and has thereby cancelled its unfinished descendants.
+func (m *member) hasEndedItsChildren() bool { return m.State == jsapi.JobDone && m.cancelsChildren() }
 
 func (m *member) isTopmostLetter() bool {
 	return m.hasLetter() && !slices.ContainsFunc(m.ancestors(), (*member).hasLetter)

@@ -63,7 +63,11 @@ func singleCancels() []way {
 			return o.post("cancel-job", object{"seq": fmt.Sprint(m.Seq)})
 		}},
 		{name: "the console, as a message", use: func(o *operator, m *member) answer {
-			return o.post("cancel", object{"seq": fmt.Sprint(m.Seq)})
+			reply := o.post("cancel", object{"seq": fmt.Sprint(m.Seq)})
+			if strings.Contains(reply.text, `"changed":1`) {
+				o.deletedJobs = append(o.deletedJobs, m.Seq)
+			}
+			return reply
 		}},
 		{name: "job cancel --no-children", use: func(o *operator, m *member) answer {
 			return o.command("job cancel", m.Seq, "--by-seq", "--no-children")
