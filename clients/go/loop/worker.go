@@ -160,6 +160,9 @@ func (w *Worker) Run(ctx context.Context) {
 		return
 	}
 	w.health.phase.set(nil)
+	w.mu.Lock()
+	w.freezes.seen = time.Now() // the first pull precedes the first tick
+	w.mu.Unlock()
 	go w.keepLeases()
 	if err := w.keepPulling(ctx); err != nil {
 		w.owner.Abort(err)

@@ -73,17 +73,22 @@ func TestFrozenWorkerRepeatsOnlyTheJobsThatHadASlot(t *testing.T) {
 				return leases > 2*aheadSlots
 			})
 		})
-		t.Run("while it is idle", func(t *testing.T) {
-			q := open(t)
-			producer, worker := q.launch(l), q.worker(l, settings)
-			producer.enqueueKeyed(1)
-			q.awaitDone(1)
-			eventually(t, func() error { return expect(q.consumerInfo().NumWaiting > 0, true) })
-			freeze(t, worker.cmd.Process.Pid)
-			since := time.Now()
-			producer.enqueueKeyed(2 * frozenKeys)
-			eventually(t, func() error { return expect(q.leases() > 0, true) })
-			equal(t, "jobs that started after a later job of their key", q.outlastFreeze(worker, since, 1+2*frozenKeys), 0)
-		})
+		for earlierJobs, name := range []string{"just after its start", "while it is idle"} {
+			t.Run(name, func(t *testing.T) {
+				q := open(t)
+				producer, worker := q.launch(l), q.worker(l, settings)
+				if earlierJobs > 0 {
+					producer.enqueueKeyed(1)
+					q.awaitDone(1)
+				}
+				eventually(t, func() error { return expect(q.consumerInfo().NumWaiting > 0, true) })
+				freeze(t, worker.cmd.Process.Pid)
+				since := time.Now()
+				producer.enqueueKeyed(2 * frozenKeys)
+				eventually(t, func() error { return expect(q.leases() > 0, true) })
+				repeats := q.outlastFreeze(worker, since, uint64(earlierJobs+2*frozenKeys))
+				equal(t, "jobs that started after a later job of their key", repeats, 0)
+			})
+		}
 	})
 }

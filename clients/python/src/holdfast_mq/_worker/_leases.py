@@ -408,8 +408,9 @@ class LeaseLoop:
         self._ticked = now
         if self._finished:
             self.flush()
-        if layout := self.layout:
-            self._freezes.tick(layout.ack_wait)
+        layout = self.layout
+        self._freezes.tick(layout.ack_wait if layout else 0)  # the first pull may precede the next tick
+        if layout:
             self._enforce_timeouts(now, layout.ack_wait)
             self._renew(now, min(layout.ack_wait / 3, 5))
             self._guard(now, layout.ack_wait)
