@@ -37,14 +37,18 @@ func restoreQueues(t *testing.T, n *testenv.Node, want *manifest, bin, backup st
 }
 
 // replaceFromBackup deletes a queue and restores it from a new backup, which gives its streams new IDs.
-func (q queue) replaceFromBackup(bin, admin string) {
+func (q queue) replaceFromBackup(level int, bin, admin string) {
 	t := q.t
 	backup := filepath.Join(t.TempDir(), "queue.backup")
 	runCommand(t, bin, "backup", backup, "--admin", admin)
 	for _, suffix := range []string{"", "_DEAD", "_HISTORY"} {
 		must(t, q.js.DeleteStream(bounded(t), q.name+suffix))
 	}
-	runCommand(t, bin, "queue", "restore", q.name, backup, "--keep-sequences", "--no-skip-ended", "--admin", admin)
+	args := []string{"queue", "restore", q.name, backup, "--keep-sequences", "--admin", admin}
+	if level >= asksLevel { // earlier releases lack the flag
+		args = append(args, "--no-skip-ended")
+	}
+	runCommand(t, bin, args...)
 	_, err := q.js.ResumeConsumer(bounded(t), q.name, "workers")
 	must(t, err)
 }
@@ -56,12 +60,12 @@ type rewindSet struct {
 }
 
 // writeRewinds creates a rewind set.
-func writeRewinds(t *testing.T, js jetstream.JetStream, name, bin, admin string) *rewindSet {
+func writeRewinds(t *testing.T, js jetstream.JetStream, level int, name, bin, admin string) *rewindSet {
 	set, q := &rewindSet{Name: name}, queue{t, js, name}
 	q.createWithHistory()
 	for i := range 3 {
 		if i > 0 {
-			q.replaceFromBackup(bin, admin)
+			q.replaceFromBackup(level, bin, admin)
 		}
 		q.add(fmt.Sprint(i))
 		var info struct {

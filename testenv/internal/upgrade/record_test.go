@@ -64,10 +64,10 @@ func record(t *testing.T, release, base string) {
 			m.Continuous, archiver = true, startArchiver(t, bin, n.Admin)
 		}
 		if level >= tenantsLevel && round == 1 {
-			m.Rewinds = writeRewinds(t, w.js, "rewinds", bin, n.Admin)
+			m.Rewinds = writeRewinds(t, w.js, level, "rewinds", bin, n.Admin)
 		}
 		if level >= outputLevel && round == 1 { // the snapshot's low disk space would remove the output of ended jobs
-			m.Outputs = w.writeOutputs(bin, n.Admin)
+			m.Outputs = w.writeOutputs(level, bin, n.Admin)
 		}
 		w.run(level, round)
 		m.add(t, w.js, level, fmt.Sprint(round))
@@ -257,9 +257,9 @@ func (w *workload) run(level, round int) {
 
 // writeOutputs creates three output sets. A backup flushes the first to Pebble, the second is restored from that backup,
 // and the third stays in the Raft log.
-func (w *workload) writeOutputs(bin, admin string) []outputSet {
+func (w *workload) writeOutputs(level int, bin, admin string) []outputSet {
 	flushed, restored := writeOutput(w.t, w.js, "flushedoutput"), writeOutput(w.t, w.js, "restoredoutput")
-	queue{w.t, w.js, restored.Name}.replaceFromBackup(bin, admin)
+	queue{w.t, w.js, restored.Name}.replaceFromBackup(level, bin, admin)
 	return []outputSet{flushed, restored, writeOutput(w.t, w.js, "output")}
 }
 
