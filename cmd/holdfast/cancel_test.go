@@ -92,6 +92,7 @@ func TestOneCommandUndoesARemoval(t *testing.T) {
 	j.add("q.a")
 	j.want(shell.ExitFailed, "purge Q", "This is permanent, because the queue's setting")
 	j.job(shell.ExitFailed, "cancel Q --all", "This is permanent, because the queue's setting")
+	j.job(shell.ExitOK, "cancel Q --all --dry-run", "This is permanent, because the queue's setting")
 	j.want(shell.ExitOK, "purge Q -f", "cannot be undone, because the queue's setting")
 }
 

@@ -21,6 +21,8 @@ func TestAHeldFeatureLevelIsExplainedAndItsRiseIsFlushed(t *testing.T) {
 	queue := func(args ...string) []string { return append(args, "--server", c.Get("n1").URL()) }
 	wantRun(t, shell.ExitOK, status(), "the feature level stays at 16: "+held)
 	wantRun(t, shell.ExitOK, queue("queue", "add", "JOBS"))
+	wantRun(t, shell.ExitOK, queue("job", "add", "JOBS", "mail", "hello"))
+	wantRun(t, shell.ExitFailed, queue("queue", "purge", "JOBS"), "This is permanent, because the cluster is below feature level 17")
 
 	cfg := c.Get("n1").Config()
 	cfg.Feature = replication.FeatureLevel + 1 // left over from a later release, and no limit for this one

@@ -88,7 +88,7 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 	case b.DryRun:
 		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "This would %s.", plan) })
 	case !b.Force && len(seqs) > 0:
-		if err := q.ConfirmBulk(ctx, q.name, plan, &req); err != nil {
+		if err := q.ConfirmBulk(ctx, plan, &req); err != nil {
 			return err
 		}
 	}

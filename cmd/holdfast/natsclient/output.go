@@ -79,15 +79,9 @@ func (c *Client) Confirm(ctx context.Context, action string) error {
 }
 
 // ConfirmBulk is Confirm for a JOB.BULK, whose removal can be undone unless it is permanent.
-func (c *Client) ConfirmBulk(ctx context.Context, queue, action string, req *jsapi.JobBulkRequest) error {
+func (c *Client) ConfirmBulk(ctx context.Context, action string, req *jsapi.JobBulkRequest) error {
 	if req.Removal == nil || req.Removal.Permanent {
 		return c.Confirm(ctx, action)
-	}
-	switch why, err := c.Jobs.WhyPermanent(ctx, queue); {
-	case err != nil:
-		return fmt.Errorf("checking whether this can be undone, which --force skips: %w", err)
-	case why != "":
-		return c.Confirm(ctx, action+". This is permanent, because "+why)
 	}
 	return c.ask(ctx, action, "")
 }

@@ -33,19 +33,20 @@ func (f RemovalFlags) Options(search *jsapi.JobSearchRequest) *jsapi.RemovalOpti
 // maxInspected bounds the jobs that DescribeRemoval reads, because each takes a request.
 const maxInspected = 1000
 
-// effects counts what a removal would do to other jobs.
+// effects has what a removal would do that an undo cannot take back.
 type effects struct {
 	failureTasks, failureJobs uint64
 	parents                   []uint64 // that stay in the queue
+	whyPermanent              string   // although the request is not
 }
 
 // DescribeRemoval returns the words that complete "cancel 3 jobs" or "purge 3 jobs" in a prompt. They count the failure
 // tasks that would start, and the parents that would see a failed child, because an undo cannot take back what those do.
-// The sequences of the request are sorted.
+// A further sentence says why a setting or the cluster makes the removal permanent. The sequences of the request are sorted.
 func (c *Client) DescribeRemoval(ctx context.Context, queue string, req *jsapi.JobBulkRequest) (text string, _ error) {
 	e, err := c.inspect(ctx, queue, req)
 	if err != nil {
-		return "", fmt.Errorf("counting the failure tasks and the parents, which --force skips: %w", err)
+		return "", fmt.Errorf("checking the effects on other jobs and on an undo, which --force skips: %w", err)
 	}
 	if req.Children {
 		text = " with any descendants"
@@ -66,10 +67,19 @@ func (c *Client) DescribeRemoval(ctx context.Context, queue string, req *jsapi.J
 	if len(e.parents) > 0 {
 		text += ", and fail a child of " + Count(uint64(len(e.parents)), "other job") + scope
 	}
+	if e.whyPermanent != "" {
+		text += ". This is permanent, because " + e.whyPermanent
+	}
 	return text, nil
 }
 
-func (c *Client) inspect(ctx context.Context, queue string, req *jsapi.JobBulkRequest) (e effects, _ error) {
+func (c *Client) inspect(ctx context.Context, queue string, req *jsapi.JobBulkRequest) (e effects, err error) {
+	if !req.Removal.Permanent {
+		e.whyPermanent, err = c.Jobs.WhyPermanent(ctx, queue)
+		if err != nil {
+			return e, err
+		}
+	}
 	seen := map[uint64]bool{0: true}
 	for _, seq := range req.Seqs[:min(len(req.Seqs), maxInspected)] {
 		job, err := c.findJob(ctx, queue, seq)

@@ -225,7 +225,7 @@ func (r *jobRemoval) remove(ctx context.Context, what string, seqs []uint64, opt
 	if !r.force && len(seqs) > 0 {
 		effects, err := c.DescribeRemoval(ctx, queue, req)
 		if err == nil {
-			err = c.ConfirmBulk(ctx, queue, r.action+" "+what+" of "+queue+effects, req)
+			err = c.ConfirmBulk(ctx, r.action+" "+what+" of "+queue+effects, req)
 		}
 		if err != nil {
 			return err
