@@ -107,8 +107,8 @@ func TestSlowLinkSteps(t *testing.T) {
 }
 
 // The downloads take much longer than the time limit of a call. Together they exceed what a server buffers for a connection.
+// The test is not parallel, because that limit leaves no time for the work of other tests on the shared node.
 func TestSlowLinkLargeResults(t *testing.T) {
-	t.Parallel()
 	const jobs, rate, inBase64 = 20, 160_000_000 / 8, maxValue * 4 / 3
 	q := newQueue(t)
 	worker := q.worker(languages[0])
