@@ -32,6 +32,9 @@ with freeze_time("2020-01-01") as clock:
     handle = later.enqueue(datetime.now(timezone.utc), {UUID(int=1): timedelta(days=2)}, b"\xff")
     with queue.worker():
         assert handle.result() == (date(2020, 1, 3), b"\xff", 1)
+        # The worker does not take the jump for a freeze of its process.
+        handle = later.enqueue(datetime.now(timezone.utc), {UUID(int=1): timedelta()}, b"")
+        assert handle.result() == (date(2020, 1, 2), b"", 1)
     try:
         Holdfast(request_timeout=0.05, js_domain="missing").queue("FROZEN").handle(seq=1).info()
     except errors.UnconfirmedError:

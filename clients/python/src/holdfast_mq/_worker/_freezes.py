@@ -1,7 +1,6 @@
 """Notices that the process has stood still for so long that leases may have ended without its knowledge."""
 
 import math
-from time import time as wall_time
 
 from .._runtime import _clock as time
 
@@ -13,13 +12,13 @@ class Freezes:
 
     def __init__(self) -> None:
         self._limit = math.inf
-        self._ticked = time.monotonic(), wall_time()
+        self._ticked = time.monotonic(), time.wall()
         self._thawed = -math.inf
 
     def tick(self, ack_wait: float) -> None:
         if self._is_overdue():
             self._thawed = time.monotonic()
-        self._ticked, self._limit = (time.monotonic(), wall_time()), max(ack_wait / 2, MIN_FREEZE)
+        self._ticked, self._limit = (time.monotonic(), time.wall()), max(ack_wait / 2, MIN_FREEZE)
 
     def since(self, moment: float) -> bool:
         """Report whether the process was frozen after a monotonic time."""
@@ -28,4 +27,4 @@ class Freezes:
     def _is_overdue(self) -> bool:
         """Only the wall clock runs while the host is suspended."""
         monotonic, wall = self._ticked
-        return time.monotonic() - monotonic > self._limit or wall_time() - wall > self._limit
+        return time.monotonic() - monotonic > self._limit or time.wall() - wall > self._limit
